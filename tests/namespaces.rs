@@ -6,6 +6,7 @@ use std::fs::File;
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd as _;
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
@@ -16,6 +17,8 @@ const PREFIX: &str = "tern-test-";
 #[derive(Debug)]
 pub struct Network {
     hosts: u8,
+    /// Tells this network apart from the other networks of this process.
+    number: u32,
 }
 
 fn ip(arguments: &[&str]) -> Result<(), String> {
@@ -27,11 +30,6 @@ fn ip(arguments: &[&str]) -> Result<(), String> {
 
 fn run(arguments: &[&str]) {
     ip(arguments).unwrap_or_else(|why| panic!("{why}"));
-}
-
-/// Returns the name of a host's namespace. The host 0 means the bridge.
-fn name(host: u8) -> String {
-    format!("{PREFIX}{}-{host}", std::process::id())
 }
 
 /// Removes the namespaces that killed tests have left behind.
@@ -47,15 +45,15 @@ fn sweep() {
 }
 
 impl Network {
-    /// Builds a network with the hosts 1 to `hosts`, and connects each host to the bridge. A test
-    /// process can build only one simulated network at a time.
+    /// Builds a network with the hosts 1 to `hosts`, and connects each host to the bridge.
     ///
     /// * Errors: the text says why this machine cannot create network namespaces.
     pub fn build(hosts: u8) -> Result<Self, String> {
         sweep();
-        let hub = name(0);
+        static BUILT: AtomicU32 = AtomicU32::new(0);
+        let network = Self { hosts, number: BUILT.fetch_add(1, Ordering::Relaxed) };
+        let hub = network.name(0);
         ip(&["netns", "add", &hub])?;
-        let network = Self { hosts };
         ip(&["-n", &hub, "link", "add", "bridge", "type", "bridge"])?;
         ip(&["-n", &hub, "link", "set", "lo", "up"])?;
         ip(&["-n", &hub, "link", "set", "bridge", "up"])?;
@@ -63,7 +61,7 @@ impl Network {
         // address even while the bridge's other addresses are blocked.
         ip(&["-n", &hub, "address", "add", &format!("{}/24", Self::hub()), "dev", "bridge"])?;
         for host in 1..=hosts {
-            let (space, port) = (name(host), format!("port{host}"));
+            let (space, port) = (network.name(host), format!("port{host}"));
             ip(&["netns", "add", &space])?;
             let pair = ["link", "add", &port, "type", "veth", "peer", "name", "eth0"];
             ip(&[&["-n", &hub], &pair[..], &["netns", &space]].concat())?;
@@ -78,6 +76,11 @@ impl Network {
             ip(&["-n", &hub, "address", "add", &front, "dev", "bridge"])?;
         }
         Ok(network)
+    }
+
+    /// Returns the name of a host's namespace. The host 0 means the bridge.
+    pub fn name(&self, host: u8) -> String {
+        format!("{PREFIX}{}-{}-{host}", std::process::id(), self.number)
     }
 
     /// Returns the host's own address.
@@ -98,7 +101,7 @@ impl Network {
     /// Moves this thread into the namespace of the bridge. Threads and processes that this thread
     /// starts later also run in this namespace.
     pub fn enter(&self) {
-        let space = File::open(format!("/run/netns/{}", name(0))).expect("it was made");
+        let space = File::open(format!("/run/netns/{}", self.name(0))).expect("it was made");
         move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network))
             .expect("whoever made it may enter it");
     }
@@ -106,27 +109,27 @@ impl Network {
     /// Returns a script that runs a program in the namespace of a host, and passes on its
     /// arguments.
     pub fn script(&self, host: u8, program: &str) -> String {
-        format!("#!/bin/sh\nexec ip netns exec {} '{program}' \"$@\"\n", name(host))
+        format!("#!/bin/sh\nexec ip netns exec {} '{program}' \"$@\"\n", self.name(host))
     }
 
     /// Disconnects a host from the network, or connects it again.
     pub fn cable(&self, host: u8, plugged: bool) {
         let state = if plugged { "up" } else { "down" };
-        run(&["-n", &name(host), "link", "set", "eth0", state]);
+        run(&["-n", &self.name(host), "link", "set", "eth0", state]);
     }
 
     /// Blocks all traffic from a host to an address if `on` is true, and allows it again if `on` is
     /// false.
     pub fn blackhole(&self, host: u8, to: Ipv4Addr, on: bool) {
         let verb = if on { "add" } else { "del" };
-        run(&["-n", &name(host), "route", verb, "blackhole", &format!("{to}/32")]);
+        run(&["-n", &self.name(host), "route", verb, "blackhole", &format!("{to}/32")]);
     }
 }
 
 impl Drop for Network {
     fn drop(&mut self) {
         for host in 0..=self.hosts {
-            let _ = ip(&["netns", "del", &name(host)]);
+            let _ = ip(&["netns", "del", &self.name(host)]);
         }
     }
 }
