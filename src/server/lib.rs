@@ -19,6 +19,7 @@ mod ports;
 pub mod run;
 mod seen;
 mod settings;
+mod trust;
 pub mod world;
 
 pub use cli::import::file as device_file;

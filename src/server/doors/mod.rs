@@ -20,7 +20,7 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use self::connection::{Io, Layers};
 pub use self::connection::{TcpConnection, TcpReader, TcpWriter};
 pub use self::tls::Tls;
-pub(crate) use self::tls::{certificates, private_key, verifier};
+pub(crate) use self::tls::{certificates, ciphers, private_key, verifier};
 
 /// Time limit for the handshakes of TLS and WebSocket together.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);

@@ -28,7 +28,7 @@ pub struct Tls {
 
 /// Returns the algorithms of `ring`. They include no post-quantum key exchange (docs/broker.md).
 #[expect(deprecated, reason = "the other provider adds a large C library to every build")]
-fn ciphers() -> Arc<CryptoProvider> {
+pub(crate) fn ciphers() -> Arc<CryptoProvider> {
     ring::default_provider().into()
 }
 
