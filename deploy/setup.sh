@@ -8,6 +8,9 @@ declare -A needed=(
   [openssl]=openssl
   [mosquitto_sub]=mosquitto-clients
   [ip]=iproute2
+  [/usr/sbin/dnsmasq]=dnsmasq-base
+  [etcd]=etcd-server
+  [etcdctl]=etcd-client
   [chromium]=chromium
 )
 missing=()

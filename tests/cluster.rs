@@ -5,6 +5,7 @@
 //! connections, and a network with faults.
 
 mod clocks;
+mod discovery;
 mod disks;
 mod folders;
 mod join;

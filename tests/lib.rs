@@ -3,6 +3,7 @@
 
 pub mod audit;
 pub mod balancer;
+pub mod directory;
 pub mod fleet;
 pub mod foreign;
 pub mod insider;

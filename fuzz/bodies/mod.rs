@@ -6,6 +6,7 @@
 //! with its `[[bin]]` in Cargo.toml, a folder under `corpus/`, and its name in the Makefile's
 //! `FUZZ_TARGETS`.
 
+pub mod beacon;
 pub mod commands;
 pub mod device_file;
 pub mod mac_commands;
@@ -21,7 +22,8 @@ pub mod semtech_udp;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 9] = [
+pub const TARGETS: [Target; 10] = [
+    ("beacon", beacon::run),
     ("commands", commands::run),
     ("device_file", device_file::run),
     ("mac_commands", mac_commands::run),

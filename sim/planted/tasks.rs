@@ -44,6 +44,7 @@ async fn before_and_after() -> (usize, usize) {
                 address: "10.0.0.1:6369".to_owned(),
                 cookie: CookieKey::new([0; 32]),
                 beginning: Beginning::Alone,
+                board: host::discovery::Board::default(),
                 region: String::new(),
             },
             node: Box::new(|_| bench::config()),

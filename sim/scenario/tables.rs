@@ -30,6 +30,8 @@ pub struct Nodes {
     pub heal_by_reboot: bool,
     /// Whether the nodes divide the MQTT routes, as with `routing.mode = ring`.
     pub ring: bool,
+    /// Whether the nodes find each other by discovery that often answers wrongly, instead of a list.
+    pub discovery: bool,
 }
 
 impl Default for Nodes {
@@ -45,6 +47,7 @@ impl Default for Nodes {
             min_members: 2,
             heal_by_reboot: false,
             ring: false,
+            discovery: false,
         }
     }
 }

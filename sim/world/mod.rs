@@ -20,6 +20,7 @@ mod caller;
 mod census;
 mod client;
 mod counts;
+mod directory;
 mod ear;
 mod field;
 mod gate;

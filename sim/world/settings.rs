@@ -4,6 +4,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use cluster::autoclean;
+use host::discovery::Board;
 use host::forming::Beginning;
 use host::peer::CookieKey;
 use host::service::{Membership, PeerSettings, Settings};
@@ -19,9 +20,11 @@ use scenario::Scenario;
 use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
 
+use super::directory;
 use super::kit::region;
 use super::machine::{Inner, PORT_GATEWAYS, PORT_MQTT};
 use super::record::Record;
+use crate::clocks::virtual_now;
 use crate::dice::Seed;
 use crate::oracle::{Fact, RaftStep};
 
@@ -39,6 +42,7 @@ pub(super) fn of(machine: &Inner) -> Settings {
     let (own, seed, record, node) = (scenario.clone(), *seed, record.clone(), name.clone());
     let socket = |port| SocketAddr::new(*address, port);
     let peers = SocketAddr::new(machine.places.of(machine.place), PORT_PEERS);
+    let board = Board::default();
     Settings {
         gateways: vec![socket(PORT_GATEWAYS)],
         mqtt: vec![socket(PORT_MQTT)],
@@ -48,7 +52,8 @@ pub(super) fn of(machine: &Inner) -> Settings {
             name: format!("{name}@{address}"),
             address: peers.to_string(),
             cookie: CookieKey::new(seed.bytes("cookie")),
-            beginning: beginning(&machine.places.all()),
+            beginning: beginning(machine, &board),
+            board,
             region: String::new(),
         },
         node: Box::new(move |membership| {
@@ -65,14 +70,23 @@ pub(super) fn of(machine: &Inner) -> Settings {
     }
 }
 
-/// Returns how a node finds its cluster.
-///
-/// * `nodes`: the present addresses of all nodes.
-fn beginning(nodes: &[IpAddr]) -> Beginning {
+/// Returns how a node finds its cluster. With discovery, starts the task that answers on `board`.
+fn beginning(machine: &Inner, board: &Board) -> Beginning {
     let address = |address: &IpAddr| {
         format!("{address}:{PORT_PEERS}").parse().expect("an address and a port")
     };
-    match nodes {
+    let nodes = machine.places.all();
+    if machine.scenario.nodes.discovery {
+        let dice = machine.seed.stream(&format!("directory {} {:?}", machine.name, virtual_now()));
+        madsim::task::spawn(directory::answer(
+            board.clone(),
+            machine.places.clone(),
+            dice,
+            address,
+        ));
+        return Beginning::Discover { expect: nodes.len() };
+    }
+    match &nodes[..] {
         [] | [_] => Beginning::Alone,
         several => Beginning::Seeds(several.iter().map(address).collect()),
     }

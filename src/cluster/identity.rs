@@ -152,6 +152,12 @@ impl PeerAddress {
         self.port
     }
 
+    /// Reads `host` or `host:port`. An address without a port gets `port`.
+    pub fn parse_with_port(text: &str, port: u16) -> Result<Self, PeerAddressError> {
+        let address: Self = text.parse()?;
+        Ok(if has_port(text) { address } else { address.at(port) })
+    }
+
     /// Returns an address with the same host and the port `port`.
     #[must_use]
     pub fn at(&self, port: u16) -> Self {
@@ -165,8 +171,7 @@ impl PeerAddress {
     /// * `text`: the address as it was written in the configuration. If the configured address
     ///   contains a port, the node tries only this port.
     pub fn with_offset(self, text: &str, offset: u16) -> Vec<Self> {
-        let after_host = text.rsplit_once(']').map_or(text, |(_, rest)| rest);
-        let moved = PEER_PORT_DEFAULT.checked_add(offset).filter(|_| !after_host.contains(':'));
+        let moved = self.port.checked_add(offset).filter(|_| !has_port(text));
         let moved = moved.filter(|port| *port != self.port).map(|port| self.at(port));
         moved.into_iter().chain([self]).collect()
     }
@@ -192,6 +197,10 @@ impl FromStr for PeerAddress {
         };
         Ok(Self { host: parse_host(host)?, port })
     }
+}
+
+fn has_port(text: &str) -> bool {
+    text.rsplit_once(']').map_or(text, |(_, rest)| rest).contains(':')
 }
 
 fn parse_port(text: &str) -> Result<u16, PeerAddressError> {

@@ -6,6 +6,7 @@
 //! * [`autoclean`]: decides when a member has been away for too long.
 //! * [`book`]: remembers the addresses of the members.
 //! * [`cookie`]: checks the secret that all nodes of a cluster share.
+//! * [`discovery`]: decides what a node makes of the addresses that it is told.
 //! * [`founding`]: lets empty nodes that start together become one cluster.
 //! * [`join`]: decides which of two nodes joins the cluster of the other.
 //! * [`detector`]: finds out which members are alive.
@@ -19,6 +20,7 @@ pub mod book;
 pub mod clocks;
 pub mod cookie;
 pub mod detector;
+pub mod discovery;
 pub mod fitness;
 pub mod founding;
 pub mod identity;

@@ -14,6 +14,7 @@ use cluster::identity::{NodeKey, PeerAddress};
 use store::limits::MEMBERS_MAX;
 use store::{Command, Member, MemberStatus, Nameplate, NodeId, Proposal, Reply, RequestId, State};
 
+use crate::discovery::Board;
 use crate::disk::Disk;
 use crate::forming::Heard;
 use crate::gauges::Proposals;
@@ -80,6 +81,7 @@ pub(crate) struct Office<W: World> {
 /// Answers the requests of other nodes and handles their messages.
 pub(crate) struct FrontDesk<W: World> {
     pub(crate) peers: Peers<W>,
+    pub(crate) board: Board,
     pub(crate) heard: Mailbox<W::Runtime, Heard>,
     pub(crate) office: OnceLock<Arc<Office<W>>>,
     /// The content of this node's storage, while the node may lack log entries that it has
@@ -90,8 +92,12 @@ pub(crate) struct FrontDesk<W: World> {
 impl<W: World> FrontDesk<W> {
     /// Creates the object that answers the requests of other nodes. Before the node is a member of
     /// a cluster, this object only forwards messages about founding a cluster.
-    pub(crate) fn new(peers: Peers<W>, heard: Mailbox<W::Runtime, Heard>) -> Arc<Self> {
-        Arc::new(Self { peers, heard, office: OnceLock::new(), recalled: OnceLock::new() })
+    pub(crate) fn new(
+        peers: Peers<W>,
+        board: Board,
+        heard: Mailbox<W::Runtime, Heard>,
+    ) -> Arc<Self> {
+        Arc::new(Self { peers, board, heard, office: OnceLock::new(), recalled: OnceLock::new() })
     }
 
     fn founding(&self, caller: &Caller, bytes: &[u8]) {

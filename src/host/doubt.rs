@@ -116,8 +116,6 @@ pub(crate) struct Doubtful<'a, W: World> {
     pub(crate) disk: &'a W::Disk,
     pub(crate) desk: &'a FrontDesk<W>,
     pub(crate) identity: &'a Identity,
-    /// Addresses of other nodes in this node's settings, in the form `host:port`.
-    pub(crate) seeds: &'a [String],
 }
 
 impl<W: World> Doubtful<'_, W> {
@@ -198,7 +196,8 @@ impl<W: World> Doubtful<'_, W> {
                     // If all nodes have moved together, only the settings contain their new
                     // addresses. After a greeting, the node at such an address connects to this
                     // node.
-                    if !missing.is_empty() && whereabouts::ask(self.peers(), self.seeds).await {
+                    if !missing.is_empty() && whereabouts::ask(self.peers(), &self.desk.board).await
+                    {
                         return Err(StartError::Ended(Ended::Removed));
                     }
                 }

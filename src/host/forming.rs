@@ -2,30 +2,32 @@
 //! with others, or it is admitted to an existing cluster.
 //!
 //! [`cluster::founding`] decides which messages the nodes exchange to found a cluster, and when the
-//! cluster exists. This module sends the messages for founding a cluster, and stores the node's
-//! Paxos promises. The node stores each promise to the other founders on its disk before it sends
-//! the promise.
+//! cluster exists. The module `gathering` exchanges these messages.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod gathering;
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
-use clock::{Duration, Instant};
-use cluster::founding::{Config, Effect, Founding, Genesis, Hello as SeedHello, Message, SeedList};
+use clock::Duration;
+use cluster::founding::{Electorate, Genesis, Message, SeedList};
 use cluster::identity::{NodeKey, PeerAddress};
 use sabotage::Bug;
 use sha2::{Digest as _, Sha256};
 use store::Id;
 use zeroize::Zeroizing;
 
+use crate::discovery::calls::{Calls, attempts, is_open_cluster};
+use crate::discovery::{Board, Subject};
 use crate::disk::Disk;
 use crate::identity::{Identity, Intent};
 use crate::mailbox::Inbox;
-use crate::message::peer::{Admission, Answer, Ask, Denial, Tell};
-use crate::peer::link::{Line, Link, Whom};
+use crate::message::peer::{Admission, Answer, Ask, Denial};
+use crate::peer::link::{Line, Whom};
 use crate::peer::{Contact, Peers, SAME_NODE};
-use crate::runtime::{AsyncRuntime, Select3, WatchReceiver, detach};
+use crate::runtime::AsyncRuntime;
 use crate::storage::{Batch, Meta, Op};
 use crate::world::{Kept, World};
 
@@ -33,8 +35,6 @@ use crate::world::{Kept, World};
 pub(crate) const ADMISSION_MAX: Duration = Duration::from_secs(8);
 /// Pause before this node repeats its request for admission.
 pub(crate) const ASK_AGAIN: Duration = Duration::from_millis(500);
-/// How often a node without a cluster checks which of its links are connected.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// How a node with an empty storage becomes a member of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,22 +47,31 @@ pub enum Beginning {
     /// The node asks the nodes at these addresses for admission, in this order, until one admits
     /// it.
     Join(Vec<PeerAddress>),
+    /// The node takes the addresses of other nodes from its [`Board`]. It joins their cluster, or
+    /// founds one with them.
+    Discover {
+        /// Number of nodes that begin together, 1 to 9. A majority of them founds the cluster.
+        expect: usize,
+    },
 }
 
 impl Beginning {
-    /// Returns the hash by which founders compare their seed lists; `None` without a valid list.
-    pub(crate) fn seeds_hash(&self) -> Option<[u8; 32]> {
-        let Self::Seeds(seeds) = self else { return None };
-        SeedList::new(seeds.clone()).ok().map(|list| list.hash())
+    /// Returns the nodes with which this node can found a cluster; `None` if there are none.
+    fn electorate(&self) -> Option<Electorate> {
+        match self {
+            Self::Alone | Self::Join(_) => None,
+            Self::Seeds(seeds) => SeedList::new(seeds.clone()).ok().map(Electorate::Seeds),
+            Self::Discover { .. } if sabotage::planted(Bug::FoundsWithWhomItSees) => {
+                Some(Electorate::Expected(1))
+            }
+            Self::Discover { expect } => Some(Electorate::Expected(*expect)),
+        }
     }
 
-    /// Returns the addresses of other nodes in the settings. A member also uses these addresses to
-    /// find members that have moved.
-    pub(crate) fn addresses(&self) -> Vec<String> {
-        match self {
-            Self::Alone => Vec::new(),
-            Self::Seeds(all) | Self::Join(all) => all.iter().map(ToString::to_string).collect(),
-        }
+    /// Returns the hash by which founders compare their settings; `None` if the node founds no
+    /// cluster with others.
+    pub(crate) fn seeds_hash(&self) -> Option<[u8; 32]> {
+        self.electorate().map(|electorate| electorate.hash())
     }
 }
 
@@ -134,6 +143,8 @@ pub(crate) struct Forming<W: World> {
     pub(crate) name: String,
     /// Address at which other nodes reach this node.
     pub(crate) address: PeerAddress,
+    /// The addresses that discovery finds, and the place for this node's reports about them.
+    pub(crate) board: Board,
     /// Id of the cluster that the node must join. `None` if the node is allowed to join any
     /// cluster.
     pub(crate) wanted: Option<Id>,
@@ -156,12 +167,13 @@ impl<W: World> Forming<W> {
         if let Some(granted) = self.granted.take() {
             return self.begin_as(*granted).await;
         }
-        match beginning {
-            Beginning::Alone => self.alone().await,
-            Beginning::Seeds(seeds) => match SeedList::new(seeds.clone()) {
-                Ok(list) => self.with_seeds(list).await,
-                Err(_) => self.alone().await,
-            },
+        let formed = match beginning {
+            Beginning::Alone | Beginning::Seeds(_) | Beginning::Discover { .. } => {
+                match beginning.electorate() {
+                    Some(electorate) => self.with_others(electorate).await,
+                    None => self.alone().await,
+                }
+            }
             Beginning::Join(targets) => {
                 let others = targets.iter().filter(|target| **target != self.address);
                 let mut asked: Vec<String> = others.map(ToString::to_string).collect();
@@ -175,7 +187,9 @@ impl<W: World> Forming<W> {
                 }
                 self.admitted(asked).await
             }
-        }
+        };
+        self.board.advise(Subject::Waiting, None);
+        formed
     }
 
     fn kept_key(&self) -> Result<Option<Zeroizing<[u8; 32]>>, FormError> {
@@ -194,6 +208,22 @@ impl<W: World> Forming<W> {
         self.world.keep(Kept::DataKey, Some(&data_key[..]))?;
         identity.write(&self.disk).await?;
         Ok(Formed { identity, data_key })
+    }
+
+    /// Whether the addresses of other nodes can change while this node looks for its cluster.
+    fn discovers(&self) -> bool {
+        self.peers.hello().posture.is_some()
+    }
+
+    /// Returns the addresses that discovery gives, and those of the nodes that have found this one.
+    fn candidates(&self) -> Vec<String> {
+        [self.board.addresses(), self.peers.visitors()].concat()
+    }
+
+    /// Shows the state of these links to the operator.
+    fn report(&self, calls: &Calls<W>) {
+        let attempts = attempts(&self.peers.hello(), &self.board.addresses(), &calls.lines());
+        self.board.report(attempts);
     }
 
     fn contact(&self, raft_id: u64) -> Contact {
@@ -217,12 +247,11 @@ impl<W: World> Forming<W> {
     }
 
     /// Asks the nodes at the addresses `targets` for admission, one after the other, until one of
-    /// them admits this node.
+    /// them admits this node. If any cluster will do, also asks the members that discovery finds.
     async fn admitted(&self, targets: Vec<String>) -> Result<Formed, FormError> {
-        let links: Vec<Link<W>> = targets
-            .iter()
-            .map(|target| Link::open(self.peers.clone(), target.clone(), Whom::Anybody))
-            .collect();
+        let discovers = self.discovers() && self.wanted.is_none();
+        let whom = if discovers { Whom::Guessed } else { Whom::Anybody };
+        let mut calls = Calls::open(&self.peers, &targets, whom);
         let kept = self.disk.database().meta(Meta::Admission)?;
         let mut request = match kept.and_then(|bytes| bytes[..].try_into().ok()) {
             Some(request) if !sabotage::planted(Bug::AdmissionRenamed) => request,
@@ -230,7 +259,16 @@ impl<W: World> Forming<W> {
         };
         let admission = loop {
             let mut found = None;
-            for link in &links {
+            if discovers {
+                calls.follow(&[targets.clone(), self.candidates()].concat());
+            }
+            self.report(&calls);
+            for link in calls.links() {
+                let is_open =
+                    matches!(link.now(), Line::Up { hello, .. } if is_open_cluster(&hello));
+                if discovers && (found.is_some() || !is_open) {
+                    continue;
+                }
                 match link.ask(&Ask::Admit { request, cluster: self.wanted }, ADMISSION_MAX).await {
                     Ok(Answer::Admitted(admission)) => found = Some(*admission),
                     // Use the same request id when the request for admission is repeated. The
@@ -256,8 +294,14 @@ impl<W: World> Forming<W> {
                 Some(admission) => break admission,
                 None => W::Runtime::sleep(ASK_AGAIN).await,
             }
+            if discovers {
+                // Only a new connection tells whether a node has become a member meanwhile.
+                calls.retain(
+                    |_, line| !matches!(line, Line::Up { hello, .. } if !is_open_cluster(hello)),
+                );
+            }
         };
-        links.iter().for_each(Link::close);
+        drop(calls);
         self.begin_as(admission).await
     }
 
@@ -276,147 +320,6 @@ impl<W: World> Forming<W> {
 
     async fn draw_request(&self) -> Result<[u8; 16], FormError> {
         draw_request(&self.world, &self.disk).await
-    }
-
-    async fn with_seeds(&mut self, list: SeedList) -> Result<Formed, FormError> {
-        let addresses = list.addresses().to_vec();
-        let own = self.address.clone();
-        let links: BTreeMap<PeerAddress, Link<W>> = addresses
-            .iter()
-            .filter(|address| **address != own)
-            .map(|address| {
-                let link = Link::open(self.peers.clone(), address.to_string(), Whom::Anybody);
-                (address.clone(), link)
-            })
-            .collect();
-        let data_key = Zeroizing::new(self.world.seed());
-        let cluster_id = draw_id(&self.world.seed());
-        let config = Config {
-            key: self.peers.key(),
-            name: self.name.clone(),
-            address: own,
-            seeds: list,
-            cluster_id: cluster_id.0,
-            sealed_key: self.seal(cluster_id, &data_key),
-        };
-        let durable = self.disk.database().meta(Meta::Founding)?;
-        let founding = Founding::new(self.now(), config, self.world.seed(), durable.as_deref());
-        let founding = founding.map_err(|error| FormError::Founding(error.to_string()))?;
-        let outcome = self.agree(founding, &links).await?;
-        detach::<W::Runtime>(async move {
-            // Keep the links open until the last messages about the new cluster have been sent.
-            W::Runtime::sleep(ASK_AGAIN).await;
-            links.values().for_each(Link::close);
-        });
-        match outcome {
-            Outcome::Decided(genesis) => self.as_founder(genesis).await,
-            Outcome::Elsewhere(address) => {
-                let others = addresses.iter().filter(|other| **other != self.address);
-                let others = others.map(ToString::to_string);
-                let asked: Vec<String> = [address.clone()]
-                    .into_iter()
-                    .chain(others.filter(|other| *other != address))
-                    .collect();
-                self.admitted(asked).await
-            }
-        }
-    }
-
-    fn now(&self) -> Instant {
-        self.world.now().instant
-    }
-
-    /// Exchanges messages with the other seeds until they have founded a cluster, or until this
-    /// node has found an existing cluster.
-    async fn agree(
-        &mut self,
-        mut founding: Founding,
-        links: &BTreeMap<PeerAddress, Link<W>>,
-    ) -> Result<Outcome, FormError> {
-        let mut greeted = BTreeMap::new();
-        loop {
-            if let Some(outcome) = self.do_effects(&mut founding, links).await? {
-                return Ok(outcome);
-            }
-            self.greet(&mut founding, links, &mut greeted);
-            let look = self.now() + LOOK_EVERY;
-            let wake = founding.poll_timeout().map_or(look, |(at, _)| at.min(look));
-            let ended = core::future::pending::<()>();
-            let next = W::Runtime::select3(self.heard.take(), self.world.sleep_until(wake), ended);
-            match next.await {
-                Select3::First(Some(all)) => {
-                    for Heard { from, message } in all {
-                        founding.handle_message(self.now(), from, message);
-                    }
-                }
-                Select3::First(None) => core::future::pending().await,
-                Select3::Second(()) | Select3::Third(()) => {}
-            }
-            founding.handle_timeout(self.now());
-        }
-    }
-
-    /// Reports new links to the state machine that founds a cluster.
-    fn greet(
-        &self,
-        founding: &mut Founding,
-        links: &BTreeMap<PeerAddress, Link<W>>,
-        greeted: &mut BTreeMap<PeerAddress, Line>,
-    ) {
-        for (address, link) in links {
-            let line = link.line().borrow_watched().clone();
-            if greeted.get(address) == Some(&line) {
-                continue;
-            }
-            if let Line::Up { key, hello } = &line
-                // Ignore a node that answers at this address but announces a different address as
-                // its own.
-                && hello.address == address.to_string()
-            {
-                let hello = SeedHello {
-                    name: hello.name.clone(),
-                    address: hello.address.clone(),
-                    seeds: hello.seeds.unwrap_or_default(),
-                    cluster: hello.cluster.map(|id| id.0),
-                };
-                founding.handle_hello(self.now(), *key, &hello);
-            }
-            greeted.insert(address.clone(), line);
-        }
-    }
-
-    async fn do_effects(
-        &self,
-        founding: &mut Founding,
-        links: &BTreeMap<PeerAddress, Link<W>>,
-    ) -> Result<Option<Outcome>, FormError> {
-        while let Some(effect) = founding.poll_effect() {
-            match effect {
-                Effect::Send { to, message } => {
-                    if let Some(link) = links.values().find(|link| leads_to(link, to)) {
-                        link.tell(&Tell::Founding(message.to_bytes()));
-                    }
-                }
-                Effect::Persist { token, bytes } => {
-                    let value = Bytes::from(bytes);
-                    let put = Op::PutMeta { key: Meta::Founding, value };
-                    self.disk.commit(Batch::new().with(put)).await?;
-                    founding.handle_persisted(self.now(), token);
-                }
-                Effect::Warn(warning) => tracing::warn!(reason = %warning, "founding"),
-                Effect::Decided(genesis) => {
-                    let decided = Message::Decided { genesis: genesis.clone() }.to_bytes();
-                    for link in links.values() {
-                        link.tell(&Tell::Founding(decided.clone()));
-                    }
-                    return Ok(Some(Outcome::Decided(genesis)));
-                }
-                Effect::AskAdmission { address, .. } => {
-                    return Ok(Some(Outcome::Elsewhere(address)));
-                }
-            }
-        }
-        Ok(None)
     }
 
     async fn as_founder(&self, genesis: Genesis) -> Result<Formed, FormError> {
@@ -486,11 +389,6 @@ pub(crate) async fn draw_request<W: World>(
     Ok(request)
 }
 
-enum Outcome {
-    Decided(Genesis),
-    Elsewhere(String),
-}
-
 /// Returns the raft ids, keys, names and addresses of the founders.
 pub(crate) fn contacts_of(genesis: &Genesis) -> Vec<Contact> {
     let voters = genesis.voters.iter();
@@ -513,9 +411,4 @@ pub(crate) fn draw_id(seed: &[u8; 32]) -> Id {
     let mut bytes = [0; 16];
     bytes.copy_from_slice(&seed[..16]);
     Id::from_random(bytes)
-}
-
-/// Whether a link is connected to `node`.
-fn leads_to<W: World>(link: &Link<W>, node: NodeKey) -> bool {
-    matches!(&*link.line().borrow_watched(), Line::Up { key, .. } if *key == node)
 }

@@ -15,6 +15,7 @@ use store::{Id, Nameplate, NodeId};
 use zeroize::Zeroizing;
 
 use crate::desk::Office;
+use crate::discovery::Board;
 use crate::disk::Disk as _;
 use crate::forming::{Beginning, FormError};
 use crate::gauges::Figures;
@@ -67,6 +68,8 @@ pub struct PeerSettings {
     pub cookie: CookieKey,
     /// How the node becomes a member of a cluster if its storage is empty.
     pub beginning: Beginning,
+    /// The addresses that discovery finds. The node adds the addresses of `beginning` itself.
+    pub board: Board,
     /// Default region for device profiles that are created on this node without a region. The text
     /// is empty if there is no default region.
     pub region: String,

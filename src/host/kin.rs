@@ -54,6 +54,7 @@ pub async fn find_member<W: World>(
         reach: None,
         doubtful: false,
         parent: None,
+        posture: None,
     };
     // Use a new identity key, so that no node mistakes the caller for a member.
     let identity = Identity::new(Zeroizing::new(world.seed()));

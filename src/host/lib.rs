@@ -13,6 +13,7 @@
 //!   in the node's loop.
 //! * [`service`]: the settings of a node, its start, and the handle through which other code calls
 //!   it.
+//! * [`discovery`]: where a node gets the addresses that DNS, multicast, etcd or Kubernetes give.
 //! * [`gauges`]: metrics of the log, the disk and the node's loop.
 //! * [`autopsy`]: reads a node's storage directly, for tests.
 mod absence;
@@ -21,6 +22,7 @@ pub mod autopsy;
 mod carried;
 mod clocks;
 mod desk;
+pub mod discovery;
 pub mod disk;
 mod doubt;
 mod folder;
@@ -31,6 +33,7 @@ mod handle;
 mod identity;
 pub mod kin;
 mod load;
+mod lookout;
 mod mailbox;
 mod membership;
 mod message;

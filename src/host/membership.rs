@@ -26,6 +26,7 @@ use crate::advice;
 use crate::clocks;
 use crate::desk::{FrontDesk, Office};
 use crate::identity::Intent;
+use crate::lookout::{self, Enabled};
 use crate::message::local::{CallReply, Local, said};
 use crate::message::peer::{Answer, Ask, Denial, Hello};
 use crate::peer::{Dialled, Peers, SAME_NODE};
@@ -105,6 +106,14 @@ impl<W: World> Registrar<W> {
         let Some(office) = self.desk.office.get() else { return Err(starting()) };
         match ask {
             ClusterAsk::Describe => self.describe(office).await,
+            ClusterAsk::DescribeDiscovery => {
+                let info = lookout::describe(self.peers(), &self.desk.board).await;
+                Ok(Outcome::Discovery(Box::new(info)))
+            }
+            ClusterAsk::EnableDiscovery => match lookout::enable(&self.desk, office).await? {
+                Enabled::Answer(state, text) => said(state, text, &self.peers().hello().name),
+                Enabled::Found(address) => self.join(office, &address, false, false).await,
+            },
             ClusterAsk::Join { target, discard_local, attach } => {
                 self.join(office, &target, discard_local, attach).await
             }
@@ -163,6 +172,7 @@ impl<W: World> Registrar<W> {
         let (cluster_id, cluster_name) = cluster.unwrap_or_default();
         let mut advice = advice::about_members(&members, quorum);
         advice.extend(full_disks);
+        advice.extend(self.desk.board.rival());
         advice.extend(regions::advice(self.peers()));
         advice.extend(clocks::advice(self.peers(), own, &mut members));
         let name = self.peers().hello().name;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
 use clock::Duration;
+use cluster::discovery::{Finding, Posture};
 use cluster::identity::PeerAddress;
 use futures_util::FutureExt as _;
 use node::{Input, Node};
@@ -17,6 +18,7 @@ use crate::absence;
 use crate::carried;
 use crate::clocks;
 use crate::desk::{FrontDesk, Office};
+use crate::discovery::Board;
 use crate::disk::Disk;
 use crate::doubt::{self, Doubtful};
 use crate::folder::{Found, check_keys, copied_at, examine, floor_of};
@@ -25,6 +27,7 @@ use crate::handle::{Addresses, Handle, Membership, PeerSettings, Settings, Start
 use crate::identity::{Identity, Intent};
 use crate::kin::Kin;
 use crate::load::Load;
+use crate::lookout;
 use crate::mailbox::{Inbox, Line, Mailbox, mailbox};
 use crate::membership::{Registrar, go_on_leaving};
 use crate::message::local::{Ended, Event, Fatal, Local, Told};
@@ -119,7 +122,16 @@ pub async fn start<W: World>(
     let address = advertised(&place.address, bound.addresses.peers)?;
     let peers = meet(&world, &place, &address, &found)?;
     let (heard_in, heard) = mailbox();
-    let desk = FrontDesk::new(peers.clone(), heard_in);
+    let desk = FrontDesk::new(peers.clone(), place.board.clone(), heard_in);
+    match &place.beginning {
+        Beginning::Alone => {}
+        Beginning::Seeds(all) | Beginning::Join(all) => {
+            place.board.post(Ok(Finding { addresses: all.clone(), obstacle: None }));
+        }
+        Beginning::Discover { .. } => {
+            detach::<W::Runtime>(peers.clone().while_open(lookout::watch(Arc::clone(&desk))));
+        }
+    }
     let Bound { sockets, mqtt, peer_listener, addresses } = bound;
     if let Some(listener) = peer_listener {
         let door = Door::new(peers.clone(), Arc::clone(&desk));
@@ -155,8 +167,9 @@ impl<W: World> Newcomer<W> {
         found: &Found,
     ) -> Result<(Member<W>, Option<Intent>), StartError> {
         let Self { world, disk, peers, place, address, heard } = self;
-        let PeerSettings { name, beginning, .. } = place;
-        let seeds = beginning.addresses();
+        let PeerSettings { name, beginning, board, .. } = place;
+        let is_listed = matches!(beginning, Beginning::Seeds(_) | Beginning::Join(_));
+        let listed = is_listed.then(|| board.clone());
         let beginning = beginning_of(&world, beginning)?;
         let (wanted, granted) = match intent_of(&world)? {
             Some(Intent::Join { to, granted, .. }) => (to, granted),
@@ -168,6 +181,7 @@ impl<W: World> Newcomer<W> {
             peers: peers.clone(),
             name: name.clone(),
             address: address.clone(),
+            board,
             wanted,
             granted,
             heard,
@@ -175,8 +189,8 @@ impl<W: World> Newcomer<W> {
         let formed = forming.form(&beginning).await?;
         check_keys(&disk, peers.key(), &formed).await?;
         let boot = if found.is_doubtful {
-            let (identity, seeds) = (&formed.identity, &seeds[..]);
-            let doubtful = Doubtful { world: &world, disk: &disk, desk, identity, seeds };
+            let identity = &formed.identity;
+            let doubtful = Doubtful { world: &world, disk: &disk, desk, identity };
             doubtful.settle(found.boot).await?
         } else {
             found.boot
@@ -207,7 +221,7 @@ impl<W: World> Newcomer<W> {
                  upgrade this node"
             );
         }
-        Ok((Member { world, disk, peers, address, seeds, formed, node }, next))
+        Ok((Member { world, disk, peers, address, listed, formed, node }, next))
     }
 }
 
@@ -252,8 +266,8 @@ struct Member<W: World> {
     disk: W::Disk,
     peers: Peers<W>,
     address: PeerAddress,
-    /// Addresses of other nodes in this node's settings, in the form `host:port`.
-    seeds: Vec<String>,
+    /// The addresses of other nodes, if this node's settings list some.
+    listed: Option<Board>,
     formed: Formed,
     node: Node,
 }
@@ -268,7 +282,7 @@ impl<W: World> Member<W> {
         desk: Arc<FrontDesk<W>>,
         next: Option<Intent>,
     ) -> Result<Handle<W>, StartError> {
-        let Self { world, disk, peers, address, seeds, formed, mut node } = self;
+        let Self { world, disk, peers, address, listed, formed, mut node } = self;
         node.set_left(next == Some(Intent::Alone));
         let Formed { identity, data_key } = formed;
         let (machine, calls_of_log) = link::<W::Runtime>();
@@ -325,7 +339,7 @@ impl<W: World> Member<W> {
             kin: Kin::default(),
         });
         desk.office.set(Arc::clone(&office)).ok();
-        whereabouts::spawn(&peers, seeds, first_failure.clone());
+        whereabouts::spawn(&peers, listed, first_failure.clone());
         attend(&world, &peers, &office, told, first_failure);
         let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
         let fetcher =
@@ -437,6 +451,8 @@ fn meet<W: World>(
         reach: Some(found.reach),
         doubtful: found.is_doubtful,
         parent: None,
+        posture: matches!(settings.beginning, Beginning::Discover { .. })
+            .then(|| if lookout::is_apart(world) { Posture::Apart } else { Posture::Seeking }),
     };
     let identity = crate::peer::noise::Identity::new(Zeroizing::new(secret));
     Ok(Peers::new(world.clone(), identity, settings.cookie.clone(), hello))

@@ -40,7 +40,7 @@ enum Now {
 
 async fn look_at<W: World>(peers: &Peers<W>, parent: Id, plate: &Nameplate) -> Option<Now> {
     // A former member that has joined this cluster with an empty data folder has a new key.
-    let dialled = peers.dial_to(&plate.address, Whom::Former).await.ok()?;
+    let dialled = peers.dial_to(&plate.address, Whom::Guessed).await.ok()?;
     let theirs = &dialled.hello;
     if theirs.cluster == peers.hello().cluster {
         return Some(Now::Ours);

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use clock::Duration;
 use futures_util::FutureExt as _;
 
+use crate::discovery::Board;
 use crate::message::local::{Ended, Fatal};
 use crate::message::peer::Tell;
 use crate::peer::Peers;
@@ -26,12 +27,12 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 
 /// Starts the tasks of this module, which run until the node stops.
 ///
-/// * `seeds`: the addresses in this node's settings, in the form `host:port`.
-pub(crate) fn spawn<W: World>(peers: &Peers<W>, seeds: Vec<String>, fatal: Fatal<W::Runtime>) {
+/// * `listed`: the addresses in this node's settings; `None` if the settings name no other node.
+pub(crate) fn spawn<W: World>(peers: &Peers<W>, listed: Option<Board>, fatal: Fatal<W::Runtime>) {
     let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
     open(tell(peers.clone()).boxed());
-    if !seeds.is_empty() {
-        open(search(peers.clone(), seeds, fatal).boxed());
+    if let Some(board) = listed {
+        open(search(peers.clone(), board, fatal).boxed());
     }
 }
 
@@ -56,7 +57,7 @@ async fn tell<W: World>(peers: Peers<W>) {
 }
 
 /// Connects to the addresses in the settings while a member is away.
-async fn search<W: World>(peers: Peers<W>, seeds: Vec<String>, fatal: Fatal<W::Runtime>) {
+async fn search<W: World>(peers: Peers<W>, board: Board, fatal: Fatal<W::Runtime>) {
     let mut pause = SEARCH_EVERY.0;
     loop {
         W::Runtime::sleep(pause).await;
@@ -64,20 +65,21 @@ async fn search<W: World>(peers: Peers<W>, seeds: Vec<String>, fatal: Fatal<W::R
             pause = SEARCH_EVERY.0;
             continue;
         }
-        if ask(&peers, &seeds).await {
+        if ask(&peers, &board).await {
             fatal.raise(Ended::Removed);
         }
         pause = (pause * 2).min(SEARCH_EVERY.1);
     }
 }
 
-/// Connects to the nodes at these addresses. Each greeting contains the current address of a node.
+/// Connects to the addresses of the settings or of discovery. Each greeting contains the current
+/// address of a node.
 ///
 /// * Returns whether a node reports that this node was removed from the cluster.
-pub(crate) async fn ask<W: World>(peers: &Peers<W>, seeds: &[String]) -> bool {
+pub(crate) async fn ask<W: World>(peers: &Peers<W>, board: &Board) -> bool {
     let own = peers.hello().address;
     let mut links = Vec::new();
-    for seed in seeds.iter().filter(|seed| **seed != own) {
+    for seed in board.addresses().iter().filter(|seed| **seed != own) {
         // One host name can stand for all nodes, so connect to each of its IP addresses.
         let found = W::Runtime::timeout(ANSWER_MAX, peers.world().resolve(seed)).await;
         let places = found.ok().and_then(Result::ok).unwrap_or_default();

@@ -147,6 +147,10 @@ pub enum Effect {
 pub enum ClusterAsk {
     /// List the members of the cluster and the state of each member.
     Describe,
+    /// Connect to the addresses that discovery gives, and describe the results.
+    DescribeDiscovery,
+    /// Turn discovery on again after this node has left a cluster.
+    EnableDiscovery,
     /// Bring this node and another node into one cluster.
     Join {
         /// The other node, as `name@host`, `name@host:port` or `host:port`.

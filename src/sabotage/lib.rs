@@ -211,6 +211,8 @@ bugs! {
     CopyTrusted: "copy-trusted", ["S10"], "restored_folder";
     /// A node that restarts while it joins asks for admission again under a new request id.
     AdmissionRenamed: "admission-renamed", ["S22"], "joiner_loses_power";
+    /// Nodes that discovery has found start a cluster without a majority of the expected nodes.
+    FoundsWithWhomItSees: "founds-with-whom-it-sees", ["S10"], "discovery_wrong_answers";
     /// The age of event rows follows the leader's wall clock, so a wrong clock deletes rows.
     AgeByWallClock: "age-by-wall-clock", ["S7"], "clock_days_ahead";
     /// Links do not check the Raft id, so a node that lost its data still counts as a member.

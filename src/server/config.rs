@@ -5,27 +5,25 @@
 //! `--set` and error messages all use the dotted name. The environment variable for `listen.http`
 //! is `TERN_LISTEN__HTTP`. An unknown name is an error, and the error suggests a similar name.
 
+mod containers;
+mod discovery;
 mod mqtt;
+mod peers;
 
 use std::collections::BTreeMap;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::autoclean;
-use cluster::cookie::judge_cookie;
-use cluster::identity::{NodeName, PeerAddress};
-use host::forming::Beginning;
 use lorawan::{NetId, Region};
 use mac::ChannelSet;
 use node::reading::{self, duration};
 use node::rules::{HealMode, Rules, read_autoclean};
 use toml::Value;
-use zeroize::Zeroizing;
 
-use crate::run::{ClusterSettings, ServeSettings};
+use crate::run::ServeSettings;
 pub use crate::settings::NAMES;
-use crate::world::Family;
 
 /// Variables of the `tern` command that begin with `TERN_` but do not belong to a setting.
 const OTHER_VARIABLES: [&str; 5] =
@@ -84,12 +82,16 @@ pub struct Config {
     pub http_connections_max: usize,
     /// The filter for log messages, in the syntax of `tracing_subscriber::EnvFilter`.
     pub log_level: String,
+    /// What the log must say about settings that mean something else than in other servers.
+    pub remarks: Vec<&'static str>,
 }
 
 /// The values of all settings by name, each with the file, variable or option from which it comes.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
     values: BTreeMap<&'static str, (String, String)>,
+    /// The variables of the environment that do not begin with `TERN_` and are not empty.
+    foreign: BTreeMap<String, String>,
 }
 
 impl Source {
@@ -151,7 +153,8 @@ impl Source {
         Ok(())
     }
 
-    /// Adds the settings from the `TERN_..` variables of an environment.
+    /// Adds the settings from the `TERN_..` variables of an environment, and remembers the others
+    /// for [`Self::finish`].
     ///
     /// * Errors: an unknown name contains `__` or is very similar to a known one. All other unknown
     ///   `TERN_..` variables are ignored, because container platforms set some.
@@ -160,7 +163,10 @@ impl Source {
         variables: impl Iterator<Item = (String, String)>,
     ) -> Result<(), ConfigError> {
         for (variable, value) in variables {
-            let Some(rest) = variable.strip_prefix("TERN_") else { continue };
+            let Some(rest) = variable.strip_prefix("TERN_") else {
+                self.foreign.extend((!value.trim().is_empty()).then_some((variable, value)));
+                continue;
+            };
             if OTHER_VARIABLES.contains(&variable.as_str()) {
                 continue;
             }
@@ -186,75 +192,6 @@ impl Source {
         };
         self.values.insert(known, (place.to_owned(), value));
         Ok(())
-    }
-
-    /// Reads the settings of the node as a member of a cluster.
-    fn cluster(&self, offset: u16) -> Result<ClusterSettings, ConfigError> {
-        let host = host_name();
-        let name = self.read("node.name", |text| {
-            let text = if text.is_empty() { "tern" } else { text };
-            NodeName::parse_with_host(text, &host).map_err(|error| error.to_string())
-        })?;
-        let family = self.read("node.proto_dist", |text| match text {
-            "inet_tcp" => Ok(Family::V4),
-            "inet6_tcp" => Ok(Family::V6),
-            "inet_tls" | "inet6_tls" => {
-                Err(format!("`{text}` is not supported; inet_tcp and inet6_tcp are encrypted, too"))
-            }
-            _ => Err(format!("`{text}` is neither inet_tcp nor inet6_tcp")),
-        })?;
-        let mut listen = self.read("listen.peers", |text| port_range(text, offset))?;
-        let given = self.values.get("listen.peers").is_some_and(|(place, _)| place != "default");
-        if family == Family::V6 && !given {
-            listen.iter_mut().for_each(|one| one.set_ip(Ipv6Addr::UNSPECIFIED.into()));
-        }
-        let address = match self.text("cluster.address") {
-            "" if name.host().contains(':') => format!("[{}]:0", name.host()),
-            "" => format!("{}:0", name.host()),
-            text => text.to_owned(),
-        };
-        let cookie = match self.text("cluster.cookie") {
-            "" => None,
-            text => Some(self.read("cluster.cookie", |_| {
-                judge_cookie(text).map_err(|error| error.to_string())?;
-                Ok(Zeroizing::new(text.to_owned()))
-            })?),
-        };
-        let beginning = self.beginning(offset)?;
-        Ok(ClusterSettings {
-            name: name.as_str().to_owned(),
-            listen,
-            address,
-            family,
-            cookie,
-            beginning,
-        })
-    }
-
-    /// Reads from the settings how a node without data becomes a member of a cluster.
-    fn beginning(&self, offset: u16) -> Result<Beginning, ConfigError> {
-        let address = |text: &str| -> Result<PeerAddress, String> {
-            let text = text.rsplit_once('@').map_or(text, |(_, host)| host);
-            text.parse().map_err(|error: cluster::identity::PeerAddressError| error.to_string())
-        };
-        let master =
-            ["cluster.join", "db_master"].into_iter().find(|one| !self.text(one).is_empty());
-        if let Some(master) = master {
-            let places = |text: &str| address(text).map(|one| one.with_offset(text, offset));
-            return self.read(master, places).map(Beginning::Join);
-        }
-        let seeds = self.read("cluster.static.seeds", |text| {
-            let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-            parts.map(address).collect::<Result<Vec<_>, _>>()
-        })?;
-        self.read("cluster.discovery", |text| match text {
-            "off" => Ok(Beginning::Alone),
-            "static" if seeds.is_empty() => {
-                Err("static discovery needs cluster.static.seeds".to_owned())
-            }
-            "static" => Ok(Beginning::Seeds(seeds.clone())),
-            _ => Err(format!("`{text}` is neither off nor static")),
-        })
     }
 
     /// Reads how the node behaves as a member of its cluster.
@@ -293,6 +230,16 @@ impl Source {
         self.values.get(name).map_or("", |(_, value)| value.trim())
     }
 
+    /// Whether a setting has a value that is not empty.
+    fn has(&self, name: &str) -> bool {
+        !self.text(name).is_empty()
+    }
+
+    /// Whether no file, variable or option has given a setting.
+    fn is_default(&self, name: &str) -> bool {
+        self.values.get(name).is_none_or(|(place, _)| place == "default")
+    }
+
     /// Reads the value of a setting with `read`. An error contains the name and the source of the
     /// value.
     fn read<T>(
@@ -311,6 +258,12 @@ impl Source {
     ///
     /// * Errors: a value cannot be used, or no region is set.
     pub fn finish(&self) -> Result<Config, ConfigError> {
+        let mut whole = self.clone();
+        whole.add_aliases(|name| self.foreign.get(name).cloned())?;
+        whole.convert()
+    }
+
+    fn convert(&self) -> Result<Config, ConfigError> {
         if self.text("region").is_empty() {
             let known: Vec<_> = lorawan::REGIONS.iter().map(|region| region.name).collect();
             return Err(ConfigError::NoRegion { known: known.join(", ") });
@@ -368,6 +321,7 @@ impl Source {
             serve,
             http_connections_max: self.read("http.connections_max", number)?,
             log_level: self.text("log.level").to_owned(),
+            remarks: self.remarks(),
         })
     }
 }
@@ -383,13 +337,15 @@ fn nearest(name: &str) -> &'static str {
 }
 
 /// Removes the quotes that `docker --env-file` leaves around a value. Keeps the quotes around a
-/// cookie, because they might be part of it.
+/// cookie or a password, because they might be part of it.
 fn unquoted(name: &str, value: String) -> String {
     let inner = ['"', '\''].iter().find_map(|quote| {
         value.trim().strip_prefix(*quote).and_then(|rest| rest.strip_suffix(*quote))
     });
     match inner {
-        Some(inner) if name != "cluster.cookie" => inner.to_owned(),
+        Some(inner) if !name.ends_with(".cookie") && !name.ends_with(".password") => {
+            inner.to_owned()
+        }
         Some(_) | None => value,
     }
 }
@@ -415,37 +371,6 @@ fn bytes(text: &str) -> Result<u64, String> {
     count.checked_mul(size).ok_or_else(why)
 }
 
-/// Returns the host name of this computer, as the kernel knows it.
-fn host_name() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    match name.trim() {
-        "" => "localhost".to_owned(),
-        name => name.to_owned(),
-    }
-}
-
-/// Reads an address with one port, or with a range of ports like `0.0.0.0:6369-7369`. Port 0 lets
-/// the operating system choose the port.
-fn port_range(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
-    let Some((head, last)) = text.rsplit_once('-').filter(|(head, _)| head.contains(':')) else {
-        return addresses(text, offset);
-    };
-    let first = match addresses(head, 0)?.as_slice() {
-        [only] => *only,
-        _ => return Err("one address is needed".to_owned()),
-    };
-    let last: u16 = last.trim().parse().map_err(|_| format!("`{last}` is no port"))?;
-    if last < first.port() || first.port() == 0 {
-        return Err(format!("{} to {last} is no range of ports", first.port()));
-    }
-    (first.port()..=last)
-        .map(|port| {
-            let port = port.checked_add(offset).ok_or(format!("{port} + {offset} is no port"))?;
-            Ok(SocketAddr::new(first.ip(), port))
-        })
-        .collect()
-}
-
 /// Reads addresses that are joined by commas, and adds `offset` to their ports. Port 0 stays 0, so
 /// that the operating system chooses the port.
 fn addresses(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
@@ -464,107 +389,4 @@ fn addresses(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn source(text: &str) -> Result<Source, ConfigError> {
-        let mut source = Source::defaults();
-        source.add_toml("tern.toml", text).map(|()| source)
-    }
-
-    fn environment(pairs: &[(&str, &str)]) -> Result<Source, ConfigError> {
-        let mut source = source("region = \"EU868\"")?;
-        let pairs = pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        source.add_environment(pairs).map(|()| source)
-    }
-
-    #[test]
-    fn defaults_need_a_region_and_nothing_else() {
-        let error = Source::defaults().finish().unwrap_err().to_string();
-        assert!(error.contains("region = \"EU868\"") && error.contains("US915"), "{error}");
-        let config = source("region = \"eu868\"").unwrap().finish().unwrap();
-        assert_eq!(config.serve.region, "EU868");
-        let ports: Vec<_> = config.serve.gateways.iter().map(SocketAddr::port).collect();
-        assert_eq!(ports, [1700, 1680]);
-        assert_eq!(config.serve.session_expiry_s, 604_800);
-        assert_eq!(config.serve.reserve_bytes, 64 << 20);
-    }
-
-    /// Checks that the demo and the simulator use the default times of the production settings.
-    #[test]
-    fn demo_and_simulator_run_with_the_times_of_the_product() {
-        let serve = source("region = \"EU868\"").unwrap().finish().unwrap().serve;
-        let mac = mac::MacConfig::new(mac::NodeId(1), serve.net_id);
-        assert_eq!(
-            (serve.dedup, serve.downlink_wait, serve.gateway_delay),
-            (mac.dedup, mac.downlink_wait, mac.gateway_delay)
-        );
-        let broker = node::broker::BrokerConfig::new(mac::NodeId(1));
-        assert_eq!(serve.session_expiry_s, broker.session_expiry_s);
-    }
-
-    #[test]
-    fn a_file_sets_what_it_names_and_the_offset_moves_every_port() {
-        let config = source(
-            "region = \"US915\"\nchannels = \"8-15+65\"\nport_offset = 100\n[listen]\n\
-             gateways = [\"[::1]:1700\"]\nhttp = \"127.0.0.1:0\"\n[downlink]\nwait = \"0ms\"\n",
-        );
-        let config = config.unwrap().finish().unwrap();
-        assert_eq!(config.serve.gateways, ["[::1]:1800".parse().unwrap()]);
-        assert_eq!((config.serve.mqtt.port(), config.serve.http.port()), (1983, 0));
-        assert_eq!(config.serve.downlink_wait, Duration::ZERO);
-        assert_eq!(config.serve.channels.map(|set| set.to_string()), Some("8-15+65".into()));
-    }
-
-    #[test]
-    fn a_misspelt_name_is_an_error_that_names_the_nearest() {
-        for (text, name, nearest) in [
-            ("regoin = \"EU868\"", "regoin", "region"),
-            ("[listen]\nhtpp = \"x\"", "listen.htpp", "listen.http"),
-            ("[downlink]\nwiat = \"1s\"", "downlink.wiat", "downlink.wait"),
-        ] {
-            let error = source(text).unwrap_err();
-            let expected =
-                ConfigError::Unknown { place: "tern.toml".into(), name: name.into(), nearest };
-            assert_eq!(error, expected);
-        }
-    }
-
-    #[test]
-    fn the_environment_wins_and_only_its_own_names_count() {
-        let config = environment(&[
-            ("TERN_LISTEN__HTTP", "127.0.0.1:9000"),
-            ("TERN_PORT_OFFSET", "1"),
-            ("TERN_CONFIG", "x"),
-            ("TERN_SERVICE_HOST", "10.0.0.1"),
-            ("TERN_PORT_1883_TCP_ADDR", "10.0.0.1"),
-            ("PATH", "/bin"),
-        ]);
-        let config = config.unwrap().finish().unwrap();
-        assert_eq!(config.serve.http.port(), 9001);
-        for wrong in ["TERN_LISTEN__HTPP", "TERN_REGOIN", "TERN_MQTT__X"] {
-            assert!(environment(&[(wrong, "x")]).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn a_value_that_cannot_be_used_says_where_it_stands() {
-        for (text, name) in [
-            ("port_offset = 70000", "port_offset"),
-            ("[listen]\nhttp = \"8080\"", "listen.http"),
-            ("[listen]\nmqtt = [\"0.0.0.0:1\", \"0.0.0.0:2\"]", "listen.mqtt"),
-            ("port_offset = 65000", "listen.gateways"),
-            ("[downlink]\nwait = \"1 week\"", "downlink.wait"),
-            ("[downlink]\nwait = 5", "downlink.wait"),
-            ("[storage]\nreserve = \"99999999999GiB\"", "storage.reserve"),
-            ("net_id = \"xyz\"", "net_id"),
-            ("channels = \"a\"", "channels"),
-        ] {
-            let text = format!("region = \"EU868\"\n{text}");
-            let error = source(&text).and_then(|source| source.finish()).unwrap_err();
-            let ConfigError::Value { name: seen, .. } = &error else { panic!("{error}") };
-            assert_eq!(seen, name, "{error}");
-        }
-        assert!(matches!(source("region = \n"), Err(ConfigError::File { .. })));
-    }
-}
+mod tests;

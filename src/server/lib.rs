@@ -6,6 +6,7 @@ mod cli;
 pub mod config;
 pub mod data;
 pub mod demo;
+pub mod discovery;
 pub mod disk;
 pub mod doors;
 pub mod field;

@@ -63,10 +63,13 @@ impl Life {
                     return answer.map(|outcome| life.seen.complete(outcome));
                 }
                 let reason = life.reason.lock().unwrap_or_else(PoisonError::into_inner).clone();
-                let waits = reason.text();
+                let (waits, board) = (reason.text(), &life.settings.cluster.discovery.board);
                 if matches!(operation, Operation::GetHealth) {
                     let state = NodeState::Forming;
-                    let usual = || readiness::reason(state).to_owned();
+                    let usual = || match board.why_waiting() {
+                        Some(why) => format!("this node has no cluster yet: {why}"),
+                        None => readiness::reason(state).to_owned(),
+                    };
                     let reason = Some(waits).filter(|why| !why.is_empty()).unwrap_or_else(usual);
                     return Ok(Outcome::Health(Health { state, reason, ..Health::default() }));
                 }
@@ -76,6 +79,9 @@ impl Life {
                 }
                 let is_doubtful = !waits.is_empty();
                 // The node cannot check a token yet.
+                if let (Operation::GetDiscovery, Credentials::Local) = (&operation, &credentials) {
+                    return Ok(Outcome::Discovery(Box::new(board.info())));
+                }
                 if let (Operation::RecoverCluster { end_sessions }, Credentials::Local, true) =
                     (&operation, &credentials, is_doubtful)
                 {
@@ -126,6 +132,9 @@ impl Life {
         mut prepared: Prepared,
         ready: impl AsyncFn(Running),
     ) -> Result<PathBuf, ServeError> {
+        // The task ends with this function, because the set aborts its tasks when it is dropped.
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(self.settings.cluster.discovery.clone().run());
         loop {
             let disk = prepared.disk().clone();
             *self.reason.lock().unwrap_or_else(PoisonError::into_inner) = prepared.reason();

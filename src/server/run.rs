@@ -24,6 +24,7 @@ use store::{Id, NodeId};
 use zeroize::Zeroizing;
 
 use crate::data::{DataError, DataFolder};
+use crate::discovery::Discovery;
 use crate::disk::{FileDisk, NoRoom, has_room_to_begin};
 use crate::doors::MqttOptions;
 use crate::world::{Family, RealWorld, Reason, draw};
@@ -100,6 +101,8 @@ pub struct ClusterSettings {
     pub cookie: Option<Zeroizing<String>>,
     /// How the node becomes a member of a cluster if its storage is empty.
     pub beginning: Beginning,
+    /// Where the node looks for other nodes.
+    pub discovery: Discovery,
 }
 
 /// The reason why a node does not start.
@@ -244,6 +247,7 @@ pub async fn begin<W: World<Disk = FileDisk>>(
             address: settings.cluster.address.clone(),
             cookie,
             beginning: settings.cluster.beginning.clone(),
+            board: settings.cluster.discovery.board.clone(),
             region: settings.region.clone(),
         },
         node: Box::new(move |membership| node_config(&own, &data, membership, admin)),

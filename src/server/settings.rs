@@ -2,7 +2,7 @@
 //! their values.
 
 /// All settings: the name of each, its default, and its description in `tern serve --help`.
-pub const NAMES: [(&str, &str, &str); 44] = [
+pub const NAMES: [(&str, &str, &str); 76] = [
     ("data", "./tern-data", "data folder"),
     ("region", "", "region of the devices, EU868 or US915; required"),
     ("channels", "", "uplink channels of a fixed channel plan (US915), like 8-15+65"),
@@ -52,6 +52,11 @@ pub const NAMES: [(&str, &str, &str); 44] = [
     ("storage.reserve", "64MiB", "disk space held back for the case that the disk runs full"),
     ("storage.hold", "256MiB", "memory and disk space for frames that wait for a quorum"),
     ("node.name", "", "name of this node, name@host; if empty, tern@ and the host's name"),
+    ("node.host", "", "host name or IP address at which other nodes reach this one"),
+    ("node.cookie", "", "another name for cluster.cookie"),
+    ("node.dist_listen_min", "", "first port for other nodes; replaces the ports of listen.peers"),
+    ("node.dist_listen_max", "", "last port for other nodes; if empty, node.dist_listen_min"),
+    ("node.ssl_dist_optfile", "", "accepted and not read: links between nodes need no certificate"),
     ("node.witness", "false", "whether this node only votes, and serves no gateway and no client"),
     ("node.proto_dist", "inet_tcp", "links between nodes use IPv4 (inet_tcp) or IPv6 (inet6_tcp)"),
     ("cluster.name", "tern", "name of the cluster; must be the same on all its nodes"),
@@ -63,13 +68,92 @@ pub const NAMES: [(&str, &str, &str); 44] = [
     (
         "cluster.address",
         "",
-        "host:port at which other nodes reach this one; if empty, the host in node.name",
+        "host:port at which other nodes reach this one; if empty, node.host or the host in node.name",
     ),
-    ("cluster.discovery", "off", "how a node without data finds others: off or static"),
+    (
+        "cluster.discovery",
+        "off",
+        "how a node without data finds others: off, static, mcast, dns, etcd or k8s",
+    ),
     (
         "cluster.static.seeds",
         "",
         "addresses of all nodes that start the cluster together, this one included",
+    ),
+    (
+        "cluster.expect",
+        "",
+        "nodes that begin together; if empty, 1 with etcd, and 3 with mcast, dns and k8s",
+    ),
+    (
+        "cluster.mcast.addr",
+        "239.192.0.1",
+        "IPv4 multicast group in which nodes announce themselves",
+    ),
+    (
+        "cluster.mcast.ports",
+        "4369, 4370",
+        "UDP ports of the group; a node listens on the first free one",
+    ),
+    (
+        "cluster.mcast.iface",
+        "0.0.0.0",
+        "address of the interface to use; with 0.0.0.0 the route decides",
+    ),
+    ("cluster.mcast.ttl", "1", "hops that an announcement may take; 1 is the local network"),
+    ("cluster.mcast.loop", "on", "whether nodes on the same machine hear each other"),
+    ("cluster.dns.name", "", "DNS name whose records are the nodes"),
+    ("cluster.dns.app", "tern", "part of this node's name before the @, if node.name is empty"),
+    (
+        "cluster.dns.type",
+        "",
+        "records to ask for: a, aaaa or srv; if empty, as node.proto_dist needs",
+    ),
+    (
+        "cluster.dns.server",
+        "",
+        "name servers to ask, like 10.0.0.2:53; if empty, those of the system",
+    ),
+    ("cluster.etcd.server", "http://127.0.0.1:2379", "URLs of the etcd servers"),
+    ("cluster.etcd.prefix", "tern", "beginning of all keys in etcd"),
+    ("cluster.etcd.node_ttl", "1m", "time after which etcd forgets a silent node"),
+    ("cluster.etcd.version", "v3", "version of etcd's API: v3 or v2"),
+    ("cluster.etcd.username", "", "user in etcd"),
+    ("cluster.etcd.password", "", "password of this user"),
+    (
+        "cluster.etcd.ssl.cacertfile",
+        "",
+        "PEM file with the authority of etcd; if empty, those of the system",
+    ),
+    ("cluster.etcd.ssl.certfile", "", "PEM file with this node's certificate for etcd"),
+    ("cluster.etcd.ssl.keyfile", "", "PEM file with the private key of this certificate"),
+    (
+        "cluster.k8s.apiserver",
+        "",
+        "URL of the Kubernetes API server; if empty, that of the pod's cluster",
+    ),
+    ("cluster.k8s.service_name", "", "service whose endpoints are the nodes"),
+    ("cluster.k8s.namespace", "", "namespace of the service; if empty, that of the pod"),
+    ("cluster.k8s.address_type", "ip", "how pods are addressed: ip, dns or hostname"),
+    (
+        "cluster.k8s.suffix",
+        "",
+        "end of these names; if empty, pod.cluster.local or svc.cluster.local",
+    ),
+    (
+        "cluster.k8s.app_name",
+        "tern",
+        "part of this node's name before the @, if node.name is empty",
+    ),
+    (
+        "cluster.k8s.token_file",
+        "",
+        "file with the token for the API server; if empty, that of the pod",
+    ),
+    (
+        "cluster.k8s.ca_file",
+        "",
+        "PEM file with the authority of the API server; if empty, that of the pod",
     ),
     ("cluster.ticktime", "10s", "a node counts as down after this time without a message"),
     (

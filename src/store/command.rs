@@ -399,6 +399,17 @@ pub enum Command {
         #[n(2)]
         publish: bool,
     },
+    /// End this cluster if it is still empty, so that its members join another cluster. This
+    /// command needs feature level 9.
+    #[n(48)]
+    Dissolve {
+        /// Address of a node of the other cluster.
+        #[n(0)]
+        into: String,
+        /// Number of members that this cluster had when the proposer compared the two clusters.
+        #[n(1)]
+        members: u32,
+    },
 }
 
 impl Command {

@@ -6,7 +6,7 @@ use clock::Duration;
 /// The highest feature level that this version of Tern knows. A log entry that needs a higher
 /// feature level stops the node. The rules and limits of a level apply only when
 /// `State::feature_level` has reached that level.
-pub const FEATURE_LEVEL: u32 = 8;
+pub const FEATURE_LEVEL: u32 = 9;
 /// The feature level of a cluster that version 0.1.0 has founded. The first log entry of version
 /// 0.1.0 contains no feature level.
 pub const RELEASED_LEVEL: u32 = 2;
@@ -64,6 +64,8 @@ pub const RETURN_LEVEL: u32 = 7;
 /// From this feature level on, the log contains wills, shared subscriptions and the rules of MQTT
 /// accounts. Members that know this level exchange routes and messages.
 pub const BROKER_LEVEL: u32 = 8;
+/// From this feature level on, an empty cluster can end in order to join another one.
+pub const DISSOLVE_LEVEL: u32 = 9;
 /// Maximum number of wills in the state.
 pub const WILLS_MAX: usize = 50_000;
 /// Maximum size of all wills in the state, in bytes.

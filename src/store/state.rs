@@ -90,6 +90,9 @@ pub(crate) struct Core {
     /// The settings of the cluster; `None` if an operator has never changed them.
     #[n(11)]
     pub(crate) settings: Option<ClusterSettings>,
+    /// See [`State::dissolved_into`].
+    #[n(12)]
+    pub(crate) dissolved_into: Option<String>,
 }
 
 /// The downlink counters of a session that has ended. The counters are kept, because a later

@@ -180,6 +180,12 @@ impl Decree {
         self.hold(Held::OwnPromise(ballot, self.memory.accepted.clone()));
     }
 
+    /// Sets the number of votes for the next ballot. The number must stay a majority of all nodes
+    /// that can vote.
+    pub(super) fn need(&mut self, majority: usize) {
+        self.majority = majority;
+    }
+
     pub(super) fn abandon(&mut self) {
         self.attempt = None;
     }

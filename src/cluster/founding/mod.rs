@@ -2,7 +2,8 @@
 //!
 //! All nodes have the same list of seeds. The seeds agree on one [`Genesis`] by single-decree
 //! Paxos, with a majority of the list. The genesis lists the voters, which start Raft with it.
-//! Every other node asks the cluster for admission.
+//! Every other node asks the cluster for admission. Nodes that find each other by discovery have no
+//! list. Each of them is a seed, and they need a majority of the number of nodes that they expect.
 //!
 //! This module does no I/O: it takes [`Hello`]s and [`Message`]s of authenticated peers, and
 //! returns [`Effect`]s. The network can lose, repeat and reorder messages. Duties of the caller:
@@ -30,8 +31,10 @@
 //! which nodes can vote. Two seed lists whose majorities do not overlap can found two clusters.
 
 mod decree;
+mod electorate;
 mod message;
 mod seeds;
+mod warning;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -43,14 +46,14 @@ use crate::identity::{NodeKey, PeerAddress};
 use decree::{Decree, Output, Standing};
 
 pub use decree::MemoryError;
+pub use electorate::{Electorate, LONG_SIGHT, SIGHT};
 pub use message::{
     Ballot, Genesis, Hello, LABEL_MAX, MESSAGE_LEN_MAX, Message, MessageError, ROUND_MAX,
     SEALED_KEY_MAX, Vote, Voter,
 };
 pub use seeds::{SEEDS_MAX, SeedList, SeedListError};
+pub use warning::Warning;
 
-/// Time for which a majority of the seeds waits for the Hello of the other seeds.
-pub const SIGHT: Duration = Duration::from_secs(1);
 /// How long a Paxos proposer waits for more promises after it has a majority.
 pub const GATHER: Duration = Duration::from_secs(1);
 /// Maximum duration of one ballot.
@@ -74,45 +77,12 @@ pub struct Config {
     pub name: String,
     /// The node's own address. If the node is a seed, the seed list contains its address.
     pub address: PeerAddress,
-    /// The addresses of all seeds.
-    pub seeds: SeedList,
+    /// The nodes that can vote.
+    pub electorate: Electorate,
     /// Random cluster identifier for the genesis that this node can propose.
     pub cluster_id: [u8; 16],
     /// Encrypted data key for the genesis that this node can propose.
     pub sealed_key: Vec<u8>,
-}
-
-/// A warning for the operator about the founding of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum Warning {
-    /// This node's address is not in its seed list.
-    #[error(
-        "{0} is not in the seed list: this node waits for the others to found a cluster; write \
-         the address in the list exactly as `cluster.address` has it if it shall vote"
-    )]
-    NotASeed(PeerAddress),
-    /// A peer has a different seed list than this node.
-    #[error("{name} ({key:?}) has another seed list and cannot vote: give all nodes one list")]
-    OtherSeeds {
-        /// The key of the peer.
-        key: NodeKey,
-        /// The peer's name.
-        name: String,
-    },
-    /// Two nodes with different keys claim the same seed address.
-    #[error(
-        "the seed {address} was the node {holder:?} and now says that it is {claimant:?}: if its \
-         data folder was wiped, restart the other forming nodes; if two nodes have one \
-         `cluster.address`, correct it"
-    )]
-    SeedTaken {
-        /// The seed address that both nodes claim.
-        address: PeerAddress,
-        /// The node that claimed the address first.
-        holder: NodeKey,
-        /// The node that claims the address now.
-        claimant: NodeKey,
-    },
 }
 
 /// An action that the caller must carry out.
@@ -177,6 +147,8 @@ pub struct Founding {
     /// Time at which this node stops waiting for more promises and proposes a genesis.
     gather_until: Option<Instant>,
     attempts: u32,
+    /// Whether the caller allows this node to open a ballot.
+    is_permitted: bool,
     concluded: bool,
     warned: BTreeSet<Warning>,
     effects: VecDeque<Effect>,
@@ -197,19 +169,20 @@ impl Founding {
     ) -> Result<Self, MemoryError> {
         let mut founding = Self {
             rng: ChaCha12Rng::from_seed(seed),
-            decree: Decree::new(config.key, config.seeds.majority(), durable)?,
+            decree: Decree::new(config.key, config.electorate.majority(1), durable)?,
             seats: BTreeMap::new(),
             settled: BTreeSet::new(),
             wake: now + ASK_EVERY,
             gather_until: None,
             attempts: 0,
+            is_permitted: true,
             concluded: false,
             warned: BTreeSet::new(),
             effects: VecDeque::new(),
             config,
         };
         let config = &founding.config;
-        if config.seeds.contains(&config.address) {
+        if config.electorate.admits(&config.address) {
             let seat = Seat { name: config.name.clone(), address: config.address.clone() };
             founding.seats.insert(config.key, seat);
             founding.settle_down(now);
@@ -227,7 +200,7 @@ impl Founding {
         Hello {
             name: self.config.name.clone(),
             address: self.config.address.to_string(),
-            seeds: self.config.seeds.hash(),
+            seeds: self.config.electorate.hash(),
             cluster: ours.map(|genesis| genesis.cluster_id),
         }
     }
@@ -246,6 +219,33 @@ impl Founding {
         } else if self.take_seat(from, hello) {
             self.settle_down(now);
         }
+    }
+
+    /// Call this when a peer that discovery has found can no longer be reached. A seed list keeps
+    /// its seeds, but discovery must not wait for a node that has gone.
+    pub fn handle_lost(&mut self, now: Instant, peer: NodeKey) {
+        let is_expected = matches!(self.config.electorate, Electorate::Expected(_));
+        if is_expected && peer != self.config.key && self.seats.remove(&peer).is_some() {
+            self.settle_down(now);
+        }
+    }
+
+    /// Allows or forbids this node to open a ballot. The node still votes in the ballots of others.
+    pub fn permit(&mut self, now: Instant, is_permitted: bool) {
+        if core::mem::replace(&mut self.is_permitted, is_permitted) != is_permitted && is_permitted
+        {
+            self.settle_down(now);
+        }
+    }
+
+    /// Whether this peer votes together with this node.
+    pub fn votes_with(&self, peer: NodeKey) -> bool {
+        self.seats.contains_key(&peer)
+    }
+
+    /// The number of voting nodes that this node sees, and the number that a founding needs.
+    pub fn attendance(&self) -> (usize, usize) {
+        (self.seats.len(), self.config.electorate.majority(self.seats.len()))
     }
 
     /// Call this when a peer has sent a message.
@@ -349,12 +349,16 @@ impl Founding {
     ///
     /// * Returns whether the seed is a new voter.
     fn take_seat(&mut self, from: NodeKey, hello: &Hello) -> bool {
-        if hello.seeds != self.config.seeds.hash() {
-            self.warn(Warning::OtherSeeds { key: from, name: hello.name.clone() });
+        let (key, name) = (from, hello.name.clone());
+        if hello.seeds != self.config.electorate.hash() {
+            self.warn(match self.config.electorate {
+                Electorate::Seeds(_) => Warning::OtherSeeds { key, name },
+                Electorate::Expected(_) => Warning::OtherExpectation { key, name },
+            });
             return false;
         }
         let Ok(address) = hello.address.parse::<PeerAddress>() else { return false };
-        if !self.config.seeds.contains(&address) || self.seats.contains_key(&from) {
+        if !self.config.electorate.admits(&address) || self.seats.contains_key(&from) {
             return false;
         }
         let holder = self.seats.iter().find(|(_, seat)| seat.address == address);
@@ -363,7 +367,19 @@ impl Founding {
             self.warn(Warning::SeedTaken { address, holder, claimant: from });
             return false;
         }
-        self.seats.insert(from, Seat { name: hello.name.clone(), address });
+        if let Electorate::Expected(count) = self.config.electorate {
+            if self.seats.values().any(|seat| seat.name == name) {
+                self.warn(Warning::SameName(name));
+                return false;
+            }
+            if self.seats.len() >= count && count > 1 {
+                self.warn(Warning::TooMany(count));
+            }
+            if self.seats.len() >= SEEDS_MAX {
+                return false;
+            }
+        }
+        self.seats.insert(from, Seat { name, address });
         true
     }
 
@@ -373,15 +389,15 @@ impl Founding {
         if !self.is_seed() || !self.has_majority() || self.decree.is_attempting() {
             return;
         }
-        let all = self.seats.len() == self.config.seeds.addresses().len();
-        let sight = if all { Duration::ZERO } else { SIGHT };
+        let sight = self.config.electorate.sight(self.seats.len());
         let rank = self.rank();
         let jitter = if rank == 0 { Duration::ZERO } else { self.jitter(TURN / 2) };
         self.wake = now + sight + TURN * rank + jitter;
     }
 
     fn has_majority(&self) -> bool {
-        self.seats.len() >= self.config.seeds.majority()
+        let (present, needed) = self.attendance();
+        present >= needed
     }
 
     /// Number of voting seeds whose key is smaller than that of this node; at most [`SEEDS_MAX`].
@@ -409,7 +425,8 @@ impl Founding {
             self.effects.push_back(Effect::Send { to: *to, message: Message::Ask });
         }
         let may_found = self.settled.is_empty() || self.decree.memory().accepted.is_some();
-        if self.is_seed() && self.has_majority() && may_found {
+        if self.is_seed() && self.has_majority() && may_found && self.is_permitted {
+            self.decree.need(self.attendance().1);
             self.decree.begin(peers);
             self.wake = now + PATIENCE;
         }

@@ -18,7 +18,7 @@ fn config(node: u8, seeds: &SeedList) -> Config {
         key: NodeKey([node; 32]),
         name: format!("tern@n{node}"),
         address: address(node),
-        seeds: seeds.clone(),
+        electorate: Electorate::Seeds(seeds.clone()),
         cluster_id: [node; 16],
         sealed_key: vec![node; 40],
     }
@@ -285,6 +285,44 @@ fn a_single_seed_is_a_cluster_at_once() {
     let mut world = World::seeds(1, 1);
     world.run(Instant::from_millis(200));
     world.check(1);
+}
+
+fn expecting(node: u8, count: usize) -> Config {
+    Config { electorate: Electorate::Expected(count), ..config(node, &seed_list(1..=1)) }
+}
+
+#[test]
+fn nodes_without_a_list_found_one_cluster_even_if_they_are_more_than_expected() {
+    for (count, expected) in [(1, 1), (2, 3), (3, 3), (3, 5), (4, 1), (5, 3), (9, 9)] {
+        for seed in 0..20 {
+            let nodes = (1..=count).map(|n| (expecting(n, expected), Instant::ZERO));
+            let mut world = World::new(nodes.collect(), seed);
+            (world.loss, world.repeats) = (100, 100);
+            world.run(Instant::from_secs(300));
+            world.check(usize::from(count));
+        }
+    }
+}
+
+#[test]
+fn a_node_without_a_list_proposes_only_with_a_majority_and_a_permit() {
+    let new = |node| Founding::new(Instant::ZERO, expecting(node, 3), [node; 32], None).unwrap();
+    let proposes = |founding: &mut Founding, second| {
+        founding.handle_timeout(Instant::from_secs(second));
+        core::iter::from_fn(|| founding.poll_effect())
+            .any(|one| matches!(one, Effect::Persist { .. }))
+    };
+    let (mut founding, other, hello) = (new(1), NodeKey([2; 32]), new(2).hello());
+    assert!(!proposes(&mut founding, 100), "alone");
+    founding.handle_hello(Instant::from_secs(100), other, &hello);
+    founding.handle_lost(Instant::from_secs(101), other);
+    assert!(!proposes(&mut founding, 200), "the other node has gone");
+    founding.handle_hello(Instant::from_secs(200), other, &hello);
+    founding.permit(Instant::from_secs(200), false);
+    assert!(!proposes(&mut founding, 300), "no permit");
+    founding.permit(Instant::from_secs(300), true);
+    assert!(!proposes(&mut founding, 304), "the third node may still come");
+    assert!(proposes(&mut founding, 305));
 }
 
 #[test]

@@ -8,6 +8,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use clock::WallTime;
 use cluster::book::Place;
+use cluster::discovery::Posture;
 use cluster::identity::NodeKey;
 use minicbor::{Decode, Encode};
 use store::Id;
@@ -94,6 +95,10 @@ pub(crate) struct Hello {
     /// is no such cluster, or if the sender's version does not send it.
     #[n(17)]
     pub(crate) parent: Option<Id>,
+    /// Whether the sender's cluster has data. `None` if the sender finds no nodes by DNS,
+    /// multicast, etcd or Kubernetes.
+    #[n(18)]
+    pub(crate) posture: Option<Posture>,
 }
 
 /// The answer to a [`Hello`].

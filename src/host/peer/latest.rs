@@ -107,6 +107,7 @@ mod tests {
             reach: None,
             doubtful: false,
             parent: None,
+            posture: None,
         };
         Caller { key: NodeKey([2; 32]), hello: Arc::new(hello) }
     }

@@ -77,9 +77,9 @@ pub(crate) enum Whom {
     Fellow,
     /// The node with this identity key must answer.
     Node(NodeKey),
-    /// The link accepts an answer from any node at the address of a former member. A missing answer
-    /// is not logged, because the former member has probably stopped.
-    Former,
+    /// The link accepts an answer from any node. A missing answer is not logged, because the
+    /// address comes from discovery or belongs to a former member, and can be out of date.
+    Guessed,
     /// The member with this identity key and raft id must answer. A removed node that joins again
     /// has the same key, but it is a new member with a new raft id.
     Member(NodeKey, u64),
@@ -88,14 +88,14 @@ pub(crate) enum Whom {
 impl Whom {
     fn key(self) -> Option<NodeKey> {
         match self {
-            Self::Anybody | Self::Fellow | Self::Former => None,
+            Self::Anybody | Self::Fellow | Self::Guessed => None,
             Self::Node(key) | Self::Member(key, _) => Some(key),
         }
     }
 
     fn raft_id(self) -> Option<u64> {
         match self {
-            Self::Anybody | Self::Fellow | Self::Node(_) | Self::Former => None,
+            Self::Anybody | Self::Fellow | Self::Node(_) | Self::Guessed => None,
             Self::Member(..) if sabotage::planted(Bug::FormerSelf) => None,
             Self::Member(_, raft_id) => Some(raft_id),
         }
@@ -204,6 +204,11 @@ impl<W: World> Link<W> {
     /// Returns the state of the link, as a value that can be watched.
     pub(crate) fn line(&self) -> WatchRx<W::Runtime, Line> {
         self.line.clone()
+    }
+
+    /// Returns the present state of the link.
+    pub(crate) fn now(&self) -> Line {
+        self.line.borrow_watched().clone()
     }
 
     /// Whether the link is connected.

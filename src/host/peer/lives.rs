@@ -242,6 +242,7 @@ mod tests {
             reach: Some(Reach { term: reach.0, last: Some(reach) }),
             doubtful: false,
             parent: None,
+            posture: None,
         }
     }
 

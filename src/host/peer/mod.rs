@@ -29,6 +29,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use clock::{Duration, Instant};
 use cluster::book::{Book, Place};
 use cluster::clocks::Reading;
+use cluster::discovery::Heard;
 use cluster::identity::NodeKey;
 use store::State;
 
@@ -81,6 +82,8 @@ struct Standing<W: World> {
     book: Book,
     /// Addresses of the members that have connected while this node took no part in Raft.
     callers: BTreeMap<NodeKey, String>,
+    /// The addresses of nodes that discovery has led to this node, and that are no members.
+    visitors: Heard,
     /// Another member's report that this node has lost confirmed data, if there is one.
     forgotten: Option<String>,
     /// For each logged failure: the time of its last log message, and how often the failure has
@@ -151,6 +154,7 @@ impl<W: World> Peers<W> {
             lives: Lives::default(),
             book: Book::default(),
             callers: BTreeMap::new(),
+            visitors: Heard::default(),
             forgotten: None,
             notes: BTreeMap::new(),
         };
@@ -415,6 +419,7 @@ impl<W: World> Peers<W> {
             return refusal;
         }
         self.meet(key, hello, None);
+        self.note_visitor(hello);
         if ours.doubtful && hello.cluster == ours.cluster {
             let mut standing = self.standing();
             if standing.callers.len() < CALLERS_MAX {

@@ -57,6 +57,24 @@ impl<W: World> Peers<W> {
         }
     }
 
+    /// Records the address of a node that has found this one by discovery. Discovery may not list
+    /// that node here, and both sides must know each other.
+    pub(super) fn note_visitor(&self, hello: &Hello) {
+        let (now, mut standing) = (self.now(), self.standing());
+        if hello.posture.is_some()
+            && !standing.is_fellow(hello)
+            && let Ok(address) = hello.address.parse()
+        {
+            standing.visitors.note(now, address);
+        }
+    }
+
+    /// Returns the addresses of the nodes that have found this one recently, and are no members.
+    pub(crate) fn visitors(&self) -> Vec<String> {
+        let now = self.now();
+        self.standing().visitors.addresses(now).iter().map(ToString::to_string).collect()
+    }
+
     /// Adds the addresses that another member has sent to the address book.
     pub(crate) fn hear_places(&self, hello: &Hello, places: Vec<Place>) {
         let own = self.key();

@@ -157,6 +157,7 @@ fn place(beginning: Beginning) -> PeerSettings {
         address: "here:6369".to_owned(),
         cookie: CookieKey::new([0; 32]),
         beginning,
+        board: Board::default(),
         region: String::new(),
     }
 }

@@ -6,7 +6,7 @@ use super::wire::{
     ActivationDetails, ApiKey, ApiKeyCreated, Application, ApplicationDetails, ApplicationListItem,
     ClusterInfo, ClusterSettings, Created, Device, DeviceActivation, DeviceDetails, DeviceImport,
     DeviceKeys, DeviceKeysDetails, DeviceListItem, DeviceProfile, DeviceProfileDetails,
-    DeviceProfileListItem, DevicesImport, Empty, EventPage, Gateway, GatewayDetails,
+    DeviceProfileListItem, DevicesImport, DiscoveryInfo, Empty, EventPage, Gateway, GatewayDetails,
     GatewayListItem, Health, ImportReport, List, ListQuery, LoginToken, MemberEventPage,
     MembershipAnswer, Metric, MqttClients, MqttRoutes, MqttSession, MqttUser, MqttUserCreated,
     NewPassword, NewUser, NextFCntDown, NodeInfo, PartitionInfo, Profile, QueueItem, QueueItems,
@@ -81,6 +81,7 @@ impl Operation {
                 | Self::GetNode
                 | Self::GetCluster
                 | Self::GetPartitions
+                | Self::GetDiscovery
                 | Self::ListMqttClients(_)
                 | Self::KickMqttClient(..)
                 | Self::ListRoutes(_)
@@ -347,6 +348,10 @@ pub enum Operation {
     GetCluster,
     /// Show which nodes can talk with each other.
     GetPartitions,
+    /// Show what discovery finds.
+    GetDiscovery,
+    /// Let a node that has left its cluster take part in discovery again.
+    EnableDiscovery,
     /// List the MQTT clients of all nodes.
     ListMqttClients(ListQuery),
     /// Disconnect the MQTT client with this user name and this client identifier.
@@ -482,6 +487,8 @@ pub enum Outcome {
     Cluster(Box<ClusterInfo>),
     /// The answer to [`Operation::GetPartitions`].
     Partitions(Box<PartitionInfo>),
+    /// The answer to [`Operation::GetDiscovery`].
+    Discovery(Box<DiscoveryInfo>),
     /// The answer to [`Operation::ListMqttClients`] and [`Operation::KickMqttClient`].
     MqttClients(MqttClients),
     /// The answer to [`Operation::ListMqttSessions`].

@@ -114,9 +114,9 @@ impl Desk<'_> {
 
     /// Describes the cluster. Only a global administrator can see this description, because it
     /// contains the addresses of the nodes.
-    pub(super) fn get_cluster(&self) -> Result<Answer, ApiError> {
+    pub(super) fn get_cluster(&self, ask: ClusterAsk) -> Result<Answer, ApiError> {
         if self.who.is_admin {
-            return Ok(Answer::Host(ClusterAsk::Describe));
+            return Ok(Answer::Host(ask));
         }
         Err(ApiError::PermissionDenied("this needs a global administrator".into()))
     }

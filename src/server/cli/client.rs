@@ -379,7 +379,7 @@ fn mark_stale(answer: &mut Value) {
 }
 
 /// Escapes all characters of a URL path segment except letters, digits and `-_.~`.
-pub(super) fn part(text: &str) -> String {
+pub(crate) fn part(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'~') {

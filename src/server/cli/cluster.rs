@@ -145,8 +145,13 @@ pub(super) fn cluster(command: ClusterCommand, client: &Client, out: &Out) -> Re
 fn join(node: &str, discard_local: bool, client: &Client, out: &Out) -> Result<(), CliError> {
     let body = json!({"node": node, "discardLocal": discard_local});
     let answer = patiently(|| client.post("/api/v1/cluster/join", &body))?;
-    if answer["state"] == json!("ignored") {
-        return out.done(answer["message"].as_str().unwrap_or_default(), &answer);
+    await_join(&answer, client, out)
+}
+
+/// Waits for the end of a join that the server has begun, and prints the result.
+pub(super) fn await_join(answer: &Value, client: &Client, out: &Out) -> Result<(), CliError> {
+    if answer["state"] != json!("underway") {
+        return out.done(answer["message"].as_str().unwrap_or_default(), answer);
     }
     let joiner = answer["node"].as_str().unwrap_or_default().to_owned();
     let info = wait_for(client, &joiner)?;

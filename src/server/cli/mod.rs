@@ -6,6 +6,7 @@ pub(crate) mod client;
 mod cluster;
 mod delete;
 mod device;
+mod discovery;
 mod events;
 mod frames;
 mod help;
@@ -145,6 +146,9 @@ enum Command {
     /// Show the members of the cluster, and let nodes join or leave it.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Show how this node finds other nodes, or let it look for them again.
+    #[command(subcommand, after_help = discovery::TEACH)]
+    Discovery(discovery::DiscoveryCommand),
     /// Write everything that the cluster has decided to a file, while it runs.
     #[command(after_help = teach::BACKUP)]
     Backup(backup::BackupArgs),
@@ -210,6 +214,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
         | Command::Events(_)
         | Command::Node(_)
         | Command::Cluster(_)
+        | Command::Discovery(_)
         | Command::Backup(_)
         | Command::Drain(_) => {}
     }
@@ -230,6 +235,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
         Command::Events(args) => events::events(&args, &client, &out),
         Command::Node(command) => account::node(command, &client, &out),
         Command::Cluster(command) => cluster::cluster(command, &client, &out),
+        Command::Discovery(command) => discovery::run(&command, &client, &out),
         Command::Backup(args) => backup::backup(&args, &client, &out),
         Command::Drain(args) => account::node(account::NodeCommand::Drain(args), &client, &out),
         Command::Serve(_)

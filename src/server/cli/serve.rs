@@ -92,6 +92,7 @@ impl ServeArgs {
 pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, CliError> {
     let config = args.config(data)?;
     start_logging(&config.log_level)?;
+    config.remarks.iter().for_each(|remark| tracing::info!("{remark}"));
     raise_file_limit();
     runtime()?.block_on(serve(&config, args.until_stdin_ends))
 }

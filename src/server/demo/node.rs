@@ -13,6 +13,7 @@ use node::api::wire::{Application, Created, DeviceProfile, Gateway, MqttUser, Mq
 use node::api::{Credentials, Operation, Outcome};
 
 use super::DemoError;
+use crate::discovery::Discovery;
 use crate::run::{self, ClusterSettings, Running, ServeSettings};
 use crate::world::{Family, RealWorld};
 
@@ -112,6 +113,7 @@ impl DemoNode {
                 family: Family::V4,
                 cookie: None,
                 beginning: Beginning::Alone,
+                discovery: Discovery::default(),
             },
             reserve_bytes: RESERVE_BYTES,
             hold_bytes: mac::HOLD_BYTES_DEFAULT,

@@ -1,7 +1,9 @@
 //! The routes that manage the cluster. This server's own routes are under `/api/v1`. The routes
 //! under `/api/servers` are for tools that were written for lorawan-server.
 
-use node::api::wire::{ClusterInfo, ClusterSettings, Empty, MembershipAnswer, PartitionInfo};
+use node::api::wire::{
+    ClusterInfo, ClusterSettings, DiscoveryInfo, Empty, MembershipAnswer, PartitionInfo,
+};
 use node::api::{ApiError, Operation as O};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
@@ -93,6 +95,7 @@ pub(super) fn cluster_routes() -> Vec<Route> {
     let mut routes = servers();
     routes.extend(views());
     routes.extend(members());
+    routes.extend(discovery());
     routes
 }
 
@@ -187,6 +190,27 @@ fn members() -> Vec<Route> {
                 }
                 Ok(O::RecoverCluster { end_sessions })
             },
+        ),
+    ]
+}
+
+fn discovery() -> Vec<Route> {
+    vec![
+        route(
+            Verb::Get,
+            "/api/v1/discovery",
+            "The addresses that discovery gives this node, and who answers there.",
+            None,
+            schema::<DiscoveryInfo>,
+            |_| Ok(O::GetDiscovery),
+        ),
+        route(
+            Verb::Post,
+            "/api/v1/discovery/enable",
+            "Let a node that has left its cluster join the one that discovery finds.",
+            Some(schema::<Empty>),
+            schema::<MembershipAnswer>,
+            |_| Ok(O::EnableDiscovery),
         ),
     ]
 }

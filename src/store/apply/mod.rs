@@ -9,6 +9,7 @@
 mod client_queue;
 mod clients;
 mod device;
+mod dissolve;
 mod downlink;
 mod found;
 mod import;
@@ -198,6 +199,7 @@ impl State {
         applied: &mut Applied,
     ) -> Decision {
         use Command as C;
+        self.check_not_dissolved(command)?;
         match command {
             C::Found { cluster_id, cluster_name, node, admin, tenant, founders, feature_level } => {
                 let (cluster_id, node, feature_level) = (*cluster_id, *node, *feature_level);
@@ -273,6 +275,7 @@ impl State {
             C::SkipNumbers(copied_at) => self.skip_numbers(*copied_at),
             C::Settled { node, index } => self.settle(*node, *index),
             C::SetClusterSettings(settings) => self.set_cluster_settings(*settings),
+            C::Dissolve { into, members } => self.dissolve(into, *members),
         }
     }
 

@@ -60,6 +60,7 @@ fn samples() -> Vec<Command> {
         Command::SkipNumbers(wall(0)),
         groups::set_will(1, 5, true),
         groups::publish_will(1),
+        dissolve::dissolve(3),
     ]
 }
 
@@ -115,6 +116,7 @@ fn the_bytes_of_the_log_stay_as_they_are() {
          417801f4f5f6f6f6f680f4697075626c697368657263616c6c8201010105f5",
         "01831b00065bfeda352240028182500505050505050505050505050505050582182f83697075626c6973\
          686572820101f5",
+        "01831b00065bfeda352240028182500505050505050505050505050505050582183082676e393a3633363903",
     ];
     assert_eq!(samples().len(), golden.len());
     for (command, wanted) in samples().into_iter().zip(golden) {

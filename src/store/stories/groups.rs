@@ -15,7 +15,7 @@ fn waiting<const N: usize>(log: &Log, clients: [&str; N]) -> [usize; N] {
 }
 
 /// Continues with the state that another node would read from a snapshot.
-fn through_a_snapshot(log: &mut Log) {
+pub(super) fn through_a_snapshot(log: &mut Log) {
     let mut builder = SnapshotBuilder::new();
     log.state.snapshot().for_each(|piece| builder.feed(&piece).unwrap());
     log.state = builder.finish().unwrap();

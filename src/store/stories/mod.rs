@@ -4,6 +4,7 @@
 mod client_bounds;
 mod clients;
 mod codec;
+mod dissolve;
 mod frames;
 mod grants;
 mod groups;
@@ -88,8 +89,8 @@ struct Log {
 }
 
 impl Log {
-    /// A founded cluster with a tenant, an application and a profile.
-    fn founded() -> Self {
+    /// A cluster directly after its founding.
+    fn unused() -> Self {
         let mut log = Self::default();
         log.done(Command::Found {
             cluster_id: id(9),
@@ -100,6 +101,12 @@ impl Log {
             founders: Vec::new(),
             feature_level: Some(crate::limits::FEATURE_LEVEL),
         });
+        log
+    }
+
+    /// A founded cluster with a tenant, an application and a profile.
+    fn founded() -> Self {
+        let mut log = Self::unused();
         log.done(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));
         log.done(Command::PutDeviceProfile(create(profile(PROFILE, Some(TENANT), "profile"))));
         log

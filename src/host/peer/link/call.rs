@@ -55,7 +55,7 @@ impl Whom {
         match self {
             Self::Anybody | Self::Node(_) => true,
             Self::Member(..) => miss.answered,
-            Self::Fellow | Self::Former => false,
+            Self::Fellow | Self::Guessed => false,
         }
     }
 

@@ -10,6 +10,7 @@ mod application;
 mod broker;
 mod cluster;
 mod device;
+mod discovery;
 mod event;
 mod gateway;
 mod import;
@@ -36,6 +37,7 @@ pub use device::{
     ActivationDetails, Device, DeviceActivation, DeviceDetails, DeviceKeys, DeviceKeysDetails,
     DeviceListItem, DeviceStatus, NextFCntDown, QueueItem, QueueItems, RandomDevAddr,
 };
+pub use discovery::{DiscoveryAttempt, DiscoveryInfo};
 pub use event::{EventItem, EventPage, WatchItem, WatchLevel, WatchLine, WatchPage};
 pub use gateway::{
     Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, UnknownGateway,

@@ -1,0 +1,135 @@
+//! Links to addresses at which any node may answer, for a node that looks for other nodes.
+
+use clock::Duration;
+use cluster::discovery::Posture;
+use cluster::identity::NodeKey;
+use node::api::wire::DiscoveryAttempt;
+
+use crate::message::peer::Hello;
+use crate::peer::link::{Line, Link, NOT_TRIED, Whom};
+use crate::peer::{Peers, SAME_NODE};
+use crate::runtime::{AsyncRuntime, WatchReceiver};
+use crate::world::World;
+
+/// Time limit for the nodes at a list of addresses to answer.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// Links by address, in the order in which they were opened. Dropping this value closes them.
+pub(crate) struct Calls<W: World> {
+    peers: Peers<W>,
+    links: Vec<(String, Link<W>)>,
+}
+
+impl<W: World> Drop for Calls<W> {
+    fn drop(&mut self) {
+        self.links.iter().for_each(|(_, link)| link.close());
+    }
+}
+
+impl<W: World> Calls<W> {
+    /// Opens a link to each address.
+    pub(crate) fn open(peers: &Peers<W>, addresses: &[String], whom: Whom) -> Self {
+        let open = |one: &String| (one.clone(), Link::open(peers.clone(), one.clone(), whom));
+        Self { peers: peers.clone(), links: addresses.iter().map(open).collect() }
+    }
+
+    /// Opens links to new addresses. Closes the links that have no connection and whose addresses
+    /// are no longer listed.
+    pub(crate) fn follow(&mut self, addresses: &[String]) {
+        self.retain(|address, line| matches!(line, Line::Up { .. }) || addresses.contains(address));
+        let own = self.peers.hello().address;
+        for address in addresses.iter().filter(|address| **address != own) {
+            if self.links.iter().all(|(known, _)| known != address) {
+                let link = Link::open(self.peers.clone(), address.clone(), Whom::Guessed);
+                self.links.push((address.clone(), link));
+            }
+        }
+    }
+
+    /// Closes the links for which `keep` returns false.
+    pub(crate) fn retain(&mut self, keep: impl Fn(&String, &Line) -> bool) {
+        self.links.retain(|(address, link)| {
+            let stays = keep(address, &link.now());
+            if !stays {
+                link.close();
+            }
+            stays
+        });
+    }
+
+    pub(crate) fn links(&self) -> impl Iterator<Item = &Link<W>> {
+        self.links.iter().map(|(_, link)| link)
+    }
+
+    /// Returns each address with the present state of its link.
+    pub(crate) fn lines(&self) -> Vec<(String, Line)> {
+        self.links.iter().map(|(address, link)| (address.clone(), link.now())).collect()
+    }
+
+    /// Returns a link that is connected to `node`.
+    pub(crate) fn to(&self, node: NodeKey) -> Option<&Link<W>> {
+        let leads_there = |line: &Line| matches!(line, Line::Up { key, .. } if *key == node);
+        self.links().find(|link| leads_there(&link.now()))
+    }
+
+    /// Waits until each link has tried once to connect, at most for [`ANSWER_MAX`].
+    pub(crate) async fn tried(&self) {
+        let tried = async {
+            for link in self.links() {
+                let _ = link.line().wait_until(is_tried).await;
+            }
+        };
+        let _ = W::Runtime::timeout(ANSWER_MAX, tried).await;
+    }
+}
+
+/// Whether a link has tried at least once to connect.
+pub(crate) fn is_tried(line: &Line) -> bool {
+    !matches!(line, Line::Down(why) if &**why == NOT_TRIED)
+}
+
+/// Whether a node is in a cluster that a node without one may join.
+pub(crate) fn is_open_cluster(hello: &Hello) -> bool {
+    hello.cluster.is_some() && !hello.joining && hello.posture != Some(Posture::Apart)
+}
+
+/// Describes the state of a link for an operator.
+///
+/// * `ours`: the greeting of this node.
+pub(crate) fn attempt(ours: &Hello, address: &str, line: &Line) -> DiscoveryAttempt {
+    let (name, result) = match line {
+        Line::Up { hello, .. } => {
+            let result = match hello.cluster {
+                None => "no cluster yet",
+                same if same == ours.cluster => "member",
+                Some(_) if hello.posture == Some(Posture::Apart) => "has left its cluster",
+                Some(_) if ours.cluster.is_none() => "member of a cluster",
+                Some(_) => "member of another cluster",
+            };
+            (Some(hello.name.clone()), result)
+        }
+        Line::Down(why) if why.ends_with(SAME_NODE) => (Some(ours.name.clone()), "this node"),
+        Line::Down(why) if is_tried(line) => {
+            (None, why.strip_prefix(&format!("{address}: ")).unwrap_or(why))
+        }
+        Line::Down(_) => (None, "no answer yet"),
+        Line::Removed => (None, "it says that this node was removed"),
+    };
+    let (address, result) = (address.to_owned(), result.to_owned());
+    DiscoveryAttempt { address, live: name.is_some(), name, result }
+}
+
+/// Describes the links in `lines`, and this node if `listed` contains its address.
+pub(crate) fn attempts(
+    ours: &Hello,
+    listed: &[String],
+    lines: &[(String, Line)],
+) -> Vec<DiscoveryAttempt> {
+    let own = (ours.address.clone(), Line::Down(SAME_NODE.into()));
+    let own = listed.contains(&own.0).then_some(&own);
+    let all = own.into_iter().chain(lines);
+    let mut all: Vec<_> = all.map(|(address, line)| attempt(ours, address, line)).collect();
+    all.sort_by(|a, b| a.address.cmp(&b.address));
+    all.dedup_by(|a, b| a.address == b.address);
+    all
+}

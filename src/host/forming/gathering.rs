@@ -1,0 +1,250 @@
+//! Exchanges the messages by which nodes found a cluster together, and stores this node's Paxos
+//! promises. The node stores each promise on its disk before it sends the promise.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use clock::{Duration, Instant};
+use cluster::founding::{Config, Effect, Electorate, Founding, Genesis, Hello, Message};
+use cluster::identity::NodeKey;
+use zeroize::Zeroizing;
+
+use super::{ASK_AGAIN, FormError, Formed, Forming, Heard, draw_id};
+use crate::discovery::Subject;
+use crate::discovery::calls::{Calls, is_open_cluster, is_tried};
+use crate::disk::Disk as _;
+use crate::message::peer::{Hello as LinkHello, Tell};
+use crate::peer::link::{Line, Whom};
+use crate::runtime::{AsyncRuntime, Select3, detach};
+use crate::storage::{Batch, Meta, Op};
+use crate::world::World;
+
+/// How often a node without a cluster checks which of its links are connected.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// How often a node with discovery logs what it waits for. At the same interval, it connects anew
+/// to the nodes that do not vote with it, because they may have a cluster by now.
+const REVIEW_EVERY: Duration = Duration::from_secs(5);
+
+enum Outcome {
+    Decided(Genesis),
+    Elsewhere(String),
+}
+
+/// What a node with discovery remembers between two looks at its links.
+struct Search {
+    /// The nodes to which a link was connected at the last look.
+    present: BTreeSet<NodeKey>,
+    /// The addresses to which this node has tried to connect.
+    tried: BTreeSet<String>,
+    review_at: Instant,
+}
+
+impl<W: World> Forming<W> {
+    /// Founds a cluster with other nodes, or joins the cluster that they have.
+    pub(super) async fn with_others(
+        &mut self,
+        electorate: Electorate,
+    ) -> Result<Formed, FormError> {
+        let seeds: Vec<String> = match &electorate {
+            Electorate::Seeds(list) => {
+                let others = list.addresses().iter().filter(|one| **one != self.address);
+                others.map(ToString::to_string).collect()
+            }
+            Electorate::Expected(_) => Vec::new(),
+        };
+        let mut calls = Calls::open(&self.peers, &seeds, Whom::Anybody);
+        let data_key = Zeroizing::new(self.world.seed());
+        let cluster_id = draw_id(&self.world.seed());
+        let config = Config {
+            key: self.peers.key(),
+            name: self.name.clone(),
+            address: self.address.clone(),
+            electorate,
+            cluster_id: cluster_id.0,
+            sealed_key: self.seal(cluster_id, &data_key),
+        };
+        let durable = self.disk.database().meta(Meta::Founding)?;
+        let founding = Founding::new(self.now(), config, self.world.seed(), durable.as_deref());
+        let founding = founding.map_err(|error| FormError::Founding(error.to_string()))?;
+        let outcome = self.agree(founding, &mut calls).await?;
+        detach::<W::Runtime>(async move {
+            // Keep the links open until the last messages about the new cluster have been sent.
+            W::Runtime::sleep(ASK_AGAIN).await;
+            drop(calls);
+        });
+        match outcome {
+            Outcome::Decided(genesis) => self.as_founder(genesis).await,
+            Outcome::Elsewhere(address) => {
+                let text = format!("this node asks the cluster at {address} for admission");
+                self.board.advise(Subject::Waiting, self.discovers().then_some(text));
+                let others = seeds.into_iter().filter(|other| *other != address);
+                self.admitted([address.clone()].into_iter().chain(others).collect()).await
+            }
+        }
+    }
+
+    fn now(&self) -> Instant {
+        self.world.now().instant
+    }
+
+    /// Exchanges messages with the other nodes until they have founded a cluster, or until this
+    /// node has found an existing cluster.
+    async fn agree(
+        &mut self,
+        mut founding: Founding,
+        calls: &mut Calls<W>,
+    ) -> Result<Outcome, FormError> {
+        let mut greeted = BTreeMap::new();
+        let (present, tried) = Default::default();
+        let search = Search { present, tried, review_at: self.now() + REVIEW_EVERY };
+        let mut search = self.discovers().then_some(search);
+        loop {
+            if let Some(outcome) = self.do_effects(&mut founding, calls).await? {
+                return Ok(outcome);
+            }
+            let lines = calls.lines();
+            if let Some(search) = &mut search {
+                self.search(&mut founding, calls, &lines, search);
+            }
+            self.greet(&mut founding, lines, &mut greeted);
+            self.report(calls);
+            let look = self.now() + LOOK_EVERY;
+            let wake = founding.poll_timeout().map_or(look, |(at, _)| at.min(look));
+            let ended = core::future::pending::<()>();
+            let next = W::Runtime::select3(self.heard.take(), self.world.sleep_until(wake), ended);
+            match next.await {
+                Select3::First(Some(all)) => {
+                    for Heard { from, message } in all {
+                        founding.handle_message(self.now(), from, message);
+                    }
+                }
+                Select3::First(None) => core::future::pending().await,
+                Select3::Second(()) | Select3::Third(()) => {}
+            }
+            founding.handle_timeout(self.now());
+        }
+    }
+
+    /// Follows the answers of discovery. This node may only propose a cluster after it has tried
+    /// every address, because an existing cluster could be at any of them.
+    fn search(
+        &self,
+        founding: &mut Founding,
+        calls: &mut Calls<W>,
+        lines: &[(String, Line)],
+        search: &mut Search,
+    ) {
+        let (now, candidates, own) = (self.now(), self.candidates(), self.address.to_string());
+        let present = lines.iter().filter_map(|(_, line)| key_of(line)).collect();
+        for lost in core::mem::replace(&mut search.present, present).difference(&search.present) {
+            founding.handle_lost(now, *lost);
+        }
+        search.tried.extend(lines.iter().filter(|one| is_tried(&one.1)).map(|one| one.0.clone()));
+        search.tried.retain(|address| candidates.contains(address));
+        let has_tried = candidates.iter().all(|one| *one == own || search.tried.contains(one));
+        let answers = self.board.answers();
+        founding.permit(now, has_tried && answers.obstacle().is_none());
+        let why = waiting_text(answers.obstacle(), founding.attendance());
+        if now >= search.review_at {
+            search.review_at = now + REVIEW_EVERY;
+            self.log_waiting(&why);
+            calls.retain(|_, line| key_of(line).is_none_or(|key| founding.votes_with(key)));
+        }
+        self.board.advise(Subject::Waiting, Some(why));
+        calls.follow(&candidates);
+    }
+
+    /// Logs why this node has no cluster yet, and which addresses lead to no node.
+    fn log_waiting(&self, why: &str) {
+        self.peers.note("no cluster yet".to_owned(), |_| {
+            tracing::warn!(reason = why, "no cluster yet");
+            for one in self.board.info().attempts.iter().filter(|one| !one.live) {
+                tracing::warn!(address = one.address, reason = one.result, "no peer link");
+            }
+        });
+    }
+
+    /// Reports new links to the state machine that founds a cluster.
+    fn greet(
+        &self,
+        founding: &mut Founding,
+        lines: Vec<(String, Line)>,
+        greeted: &mut BTreeMap<String, Line>,
+    ) {
+        // A seed must announce the address at which it answers. Discovery can know a node under
+        // any of its addresses.
+        let counts = |address: &String, hello: &LinkHello| match self.discovers() {
+            true => is_open_cluster(hello) || hello.cluster.is_none() && !hello.joining,
+            false => hello.address == *address,
+        };
+        for (address, line) in &lines {
+            if let Line::Up { key, hello } = line
+                && greeted.get(address) != Some(line)
+                && counts(address, hello)
+            {
+                let hello = Hello {
+                    name: hello.name.clone(),
+                    address: hello.address.clone(),
+                    seeds: hello.seeds.unwrap_or_default(),
+                    cluster: hello.cluster.map(|id| id.0),
+                };
+                founding.handle_hello(self.now(), *key, &hello);
+            }
+        }
+        *greeted = lines.into_iter().collect();
+    }
+
+    async fn do_effects(
+        &self,
+        founding: &mut Founding,
+        calls: &Calls<W>,
+    ) -> Result<Option<Outcome>, FormError> {
+        while let Some(effect) = founding.poll_effect() {
+            match effect {
+                Effect::Send { to, message } => {
+                    if let Some(link) = calls.to(to) {
+                        link.tell(&Tell::Founding(message.to_bytes()));
+                    }
+                }
+                Effect::Persist { token, bytes } => {
+                    let value = Bytes::from(bytes);
+                    let put = Op::PutMeta { key: Meta::Founding, value };
+                    self.disk.commit(Batch::new().with(put)).await?;
+                    founding.handle_persisted(self.now(), token);
+                }
+                Effect::Warn(warning) => tracing::warn!(reason = %warning, "founding"),
+                Effect::Decided(genesis) => {
+                    let decided = Message::Decided { genesis: genesis.clone() }.to_bytes();
+                    for link in calls.links() {
+                        link.tell(&Tell::Founding(decided.clone()));
+                    }
+                    return Ok(Some(Outcome::Decided(genesis)));
+                }
+                Effect::AskAdmission { address, .. } => {
+                    return Ok(Some(Outcome::Elsewhere(address)));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn key_of(line: &Line) -> Option<NodeKey> {
+    match line {
+        Line::Up { key, .. } => Some(*key),
+        Line::Down(_) | Line::Removed => None,
+    }
+}
+
+/// Says why a node with discovery has no cluster yet.
+fn waiting_text(obstacle: Option<&str>, (present, needed): (usize, usize)) -> String {
+    match obstacle {
+        Some(obstacle) => obstacle.to_owned(),
+        None if present < needed => format!(
+            "discovery finds no cluster, and a new one needs {needed} nodes, of which {present} \
+             can be reached. Start the other nodes, or set cluster.expect to the number of nodes \
+             that you have"
+        ),
+        None => "the nodes that were found are founding a cluster".to_owned(),
+    }
+}

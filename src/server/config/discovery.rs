@@ -1,0 +1,255 @@
+//! Reads the settings by which a node finds other nodes.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+
+use cluster::founding::SEEDS_MAX;
+use cluster::identity::PeerAddress;
+use hickory_resolver::proto::rr::{Name, RecordType};
+use host::discovery::Board;
+use host::forming::Beginning;
+use node::reading::{duration, yes_or_no};
+use zeroize::Zeroizing;
+
+use super::{ConfigError, Source, number};
+use crate::discovery::dns::Dns;
+use crate::discovery::etcd::Etcd;
+use crate::discovery::fetch::{Origin, Trust};
+use crate::discovery::k8s::{ACCOUNT, Addressing, K8s};
+use crate::discovery::mcast::Mcast;
+use crate::discovery::{Discovery, Provider};
+use crate::world::Family;
+
+/// Number of nodes that begin together if `cluster.expect` is not set. A node that is alone then
+/// founds no cluster, whatever discovery answers.
+const EXPECT_DEFAULT: usize = 3;
+/// Shortest and longest `cluster.etcd.node_ttl`.
+const NODE_TTL: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(86_400));
+
+/// The ports at which this node expects other nodes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PeerPorts {
+    /// The port of a configured address that names none.
+    pub(super) configured: u16,
+    /// The first port on which this node tries to listen.
+    pub(super) first: u16,
+    /// The setting `port_offset`, which `first` includes.
+    pub(super) offset: u16,
+}
+
+impl PeerPorts {
+    /// The ports for a host that discovery gives. The other node may have no port offset.
+    fn discovered(self) -> Vec<u16> {
+        vec![self.first, self.first.saturating_sub(self.offset)]
+    }
+}
+
+/// Returns the parts of a text with commas.
+fn parts(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|part| !part.is_empty())
+}
+
+/// Reads a list that must have at least one part.
+fn list<T>(text: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
+    let all = parts(text).map(read).collect::<Result<Vec<T>, String>>()?;
+    if all.is_empty() { Err("at least one is needed".to_owned()) } else { Ok(all) }
+}
+
+/// Reads the name of a Kubernetes object, or a domain. The result is safe in a URL.
+fn label(text: &str) -> Result<String, String> {
+    let name = text.trim_matches('.').to_lowercase();
+    match format!("{name}.local").parse::<PeerAddress>() {
+        Ok(_) => Ok(name),
+        Err(_) if text.is_empty() => Err("discovery by k8s needs this name".to_owned()),
+        Err(_) => Err(format!("`{text}` is not a name of letters, digits and dashes")),
+    }
+}
+
+/// Reads the address of another node, like `name@host:port`.
+fn peer(text: &str, port: u16) -> Result<PeerAddress, String> {
+    let text = text.rsplit_once('@').map_or(text, |(_, host)| host);
+    PeerAddress::parse_with_port(text, port).map_err(|error| error.to_string())
+}
+
+impl Source {
+    /// Reads how a node without data becomes a member of a cluster, and where it looks for others.
+    pub(super) fn discovery(
+        &self,
+        ports: PeerPorts,
+        family: Family,
+    ) -> Result<(Beginning, Discovery), ConfigError> {
+        if let Some(master) = ["cluster.join", "db_master"].into_iter().find(|one| self.has(one)) {
+            let targets = self.read(master, |text| {
+                peer(text, ports.configured).map(|one| one.with_offset(text, ports.offset))
+            })?;
+            return Ok((Beginning::Join(targets), Discovery::default()));
+        }
+        let seeds = self.read("cluster.static.seeds", |text| {
+            parts(text).map(|one| peer(one, ports.configured)).collect::<Result<Vec<_>, _>>()
+        })?;
+        let refuse = |why: String| self.read("cluster.discovery", |_| Err(why));
+        let (kind, source, provider) = match &*self.text("cluster.discovery").to_lowercase() {
+            "off" | "manual" => return Ok((Beginning::Alone, Discovery::default())),
+            "static" if seeds.is_empty() => {
+                return refuse("static discovery needs cluster.static.seeds".to_owned());
+            }
+            "static" => {
+                let board = Board::new("static", self.text("cluster.static.seeds").to_owned());
+                return Ok((Beginning::Seeds(seeds), Discovery { board, provider: None }));
+            }
+            "mcast" => {
+                self.mcast().map(|it| ("mcast", it.group.to_string(), Provider::Mcast(it)))?
+            }
+            "dns" => {
+                self.dns(ports, family).map(|it| ("dns", it.name.clone(), Provider::Dns(it)))?
+            }
+            "etcd" => self.etcd().map(|it| ("etcd", it.folder.clone(), Provider::Etcd(it)))?,
+            "k8s" => {
+                let k8s = self.k8s(ports, family)?;
+                ("k8s", format!("{}/{}", k8s.namespace, k8s.service), Provider::K8s(k8s))
+            }
+            text => {
+                return refuse(format!("`{text}` is none of off, static, mcast, dns, etcd, k8s"));
+            }
+        };
+        let expect = self.read("cluster.expect", |text| match text {
+            // etcd lets only one node found the cluster.
+            "" => Ok(if kind == "etcd" { 1 } else { EXPECT_DEFAULT }),
+            text => number(text).ok().filter(|count| (1..=SEEDS_MAX).contains(count)).ok_or(
+                format!("the number of nodes that begin together is needed, 1 to {SEEDS_MAX}"),
+            ),
+        })?;
+        let discovery = Discovery { board: Board::new(kind, source), provider: Some(provider) };
+        Ok((Beginning::Discover { expect }, discovery))
+    }
+
+    fn mcast(&self) -> Result<Mcast, ConfigError> {
+        Ok(Mcast {
+            group: self.read("cluster.mcast.addr", |text| {
+                let group = text.parse().ok().filter(Ipv4Addr::is_multicast);
+                group.ok_or(format!("`{text}` is no IPv4 multicast address like 239.192.0.1"))
+            })?,
+            ports: self.read("cluster.mcast.ports", |text| {
+                let port = |one: &str| number(one).ok().filter(|port: &u16| *port != 0);
+                list(text, |one| port(one).ok_or(format!("`{one}` is no port")))
+            })?,
+            interface: self.read("cluster.mcast.iface", |text| {
+                text.parse()
+                    .map_err(|_| format!("`{text}` is not the IPv4 address of an interface"))
+            })?,
+            ttl: self.read("cluster.mcast.ttl", number)?,
+            loops: self.read("cluster.mcast.loop", |text| match &*text.to_lowercase() {
+                "on" => Ok(true),
+                "off" => Ok(false),
+                _ => yes_or_no(text).ok_or(format!("`{text}` is neither on nor off")),
+            })?,
+        })
+    }
+
+    fn dns(&self, ports: PeerPorts, family: Family) -> Result<Dns, ConfigError> {
+        let usual = if family == Family::V6 { RecordType::AAAA } else { RecordType::A };
+        let server = |text: &str| {
+            let bare = text.trim_matches(['[', ']']).parse().map(|ip: IpAddr| (ip, 53).into());
+            let address = text.parse::<SocketAddr>().or(bare);
+            address.map_err(|_| format!("`{text}` is not an address like 10.0.0.2 or 10.0.0.2:53"))
+        };
+        Ok(Dns {
+            name: self.read("cluster.dns.name", |text| match Name::from_utf8(text) {
+                _ if text.is_empty() => Err("discovery by dns needs this name".to_owned()),
+                _ if text.contains("$(") => Err(format!(
+                    "`{text}` has a variable that was not replaced: in a pod, list that variable \
+                     before this one"
+                )),
+                Ok(_) => Ok(text.to_owned()),
+                Err(_) => Err(format!("`{text}` is no DNS name")),
+            })?,
+            record: self.read("cluster.dns.type", |text| {
+                match (&*text.to_lowercase(), family) {
+                    ("", _) | ("a", Family::V4) | ("aaaa", Family::V6) => Ok(usual),
+                    ("srv", _) => Ok(RecordType::SRV),
+                    ("a" | "aaaa", _) => Err(format!("`{text}` does not fit node.proto_dist")),
+                    _ => Err(format!("`{text}` is none of a, aaaa, srv")),
+                }
+            })?,
+            target_record: usual,
+            servers: self.read("cluster.dns.server", |text| parts(text).map(server).collect())?,
+            ports: ports.discovered(),
+        })
+    }
+
+    fn etcd(&self) -> Result<Etcd, ConfigError> {
+        let given = |name: &str| self.has(name).then(|| self.text(name).to_owned());
+        let identity = match (given("cluster.etcd.ssl.certfile"), given("cluster.etcd.ssl.keyfile"))
+        {
+            (None, None) => None,
+            (Some(certificate), key) => Some((certificate.clone(), key.unwrap_or(certificate))),
+            (None, Some(_)) => self.read("cluster.etcd.ssl.keyfile", |_| {
+                Err("a key needs its certificate in cluster.etcd.ssl.certfile".to_owned())
+            })?,
+        };
+        let trust = Trust { ca_file: given("cluster.etcd.ssl.cacertfile"), identity };
+        let password = Zeroizing::new(self.text("cluster.etcd.password").to_owned());
+        let prefix = self.text("cluster.etcd.prefix").trim_end_matches('/');
+        Ok(Etcd {
+            servers: self.read("cluster.etcd.server", |text| {
+                let servers = list(text, Origin::parse)?;
+                servers.iter().any(|one| one.is_tls).then(|| trust.config()).transpose()?;
+                Ok(servers)
+            })?,
+            trust,
+            login: given("cluster.etcd.username").map(|name| (name, password)),
+            folder: format!("{prefix}/{}/", self.text("cluster.name")),
+            node_ttl: self.read("cluster.etcd.node_ttl", |text| {
+                let fits = |ttl: &Duration| (NODE_TTL.0..=NODE_TTL.1).contains(ttl);
+                Some(duration(text)?).filter(fits).ok_or("3s to 1d is needed".to_owned())
+            })?,
+            is_v2: self.read("cluster.etcd.version", |text| match &*text.to_lowercase() {
+                "v2" | "2" => Ok(true),
+                "v3" | "3" => Ok(false),
+                _ => Err(format!("`{text}` is neither v3 nor v2")),
+            })?,
+        })
+    }
+
+    fn k8s(&self, ports: PeerPorts, family: Family) -> Result<K8s, ConfigError> {
+        let server = self.read("cluster.k8s.apiserver", |text| match text {
+            "" => Err("outside a pod, discovery by k8s needs this URL".to_owned()),
+            text => Origin::parse(text),
+        })?;
+        // The pod's own token is never sent without TLS.
+        let file = |setting: &str, name: &str| {
+            let of_pod = Some(format!("{ACCOUNT}/{name}"));
+            let of_pod = of_pod.filter(|path| server.is_tls && Path::new(path).exists());
+            self.has(setting).then(|| self.text(setting).to_owned()).or(of_pod)
+        };
+        let trust = Trust { ca_file: file("cluster.k8s.ca_file", "ca.crt"), identity: None };
+        self.read("cluster.k8s.ca_file", |_| server.is_tls.then(|| trust.config()).transpose())?;
+        let namespace = self.read("cluster.k8s.namespace", |text| {
+            let of_pod = || std::fs::read_to_string(format!("{ACCOUNT}/namespace"));
+            match text {
+                "" => label(of_pod().as_deref().map_or("default", str::trim)),
+                text => label(text),
+            }
+        })?;
+        let service = self.read("cluster.k8s.service_name", label)?;
+        let suffix = |usual: &str| {
+            self.read("cluster.k8s.suffix", |text| {
+                label(if text.is_empty() { usual } else { text })
+            })
+        };
+        let (of_pods, of_services) = (suffix("pod.cluster.local")?, suffix("svc.cluster.local")?);
+        let addressing =
+            self.read("cluster.k8s.address_type", |text| match &*text.to_lowercase() {
+                "ip" => Ok(Addressing::Ip),
+                "dns" => Ok(Addressing::Dashed(format!("{namespace}.{of_pods}"))),
+                "hostname" => {
+                    Ok(Addressing::Hostname(format!("{service}.{namespace}.{of_services}")))
+                }
+                _ => Err(format!("`{text}` is none of ip, dns, hostname")),
+            })?;
+        let (token_file, is_ipv6) = (file("cluster.k8s.token_file", "token"), family == Family::V6);
+        let ports = ports.discovered();
+        Ok(K8s { server, trust, token_file, namespace, service, addressing, is_ipv6, ports })
+    }
+}

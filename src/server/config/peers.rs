@@ -1,0 +1,170 @@
+//! Reads the settings of a node as a member of a cluster: its name, its addresses and its cookie.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+
+use cluster::cookie::judge_cookie;
+use cluster::identity::{NodeName, PEER_PORT_DEFAULT};
+use zeroize::Zeroizing;
+
+use super::discovery::PeerPorts;
+use super::{ConfigError, Source, addresses, number};
+use crate::discovery::Provider;
+use crate::run::ClusterSettings;
+use crate::world::Family;
+
+/// Addresses that no machine has (RFC 5737, RFC 3849). The route to them is the default route.
+const NOWHERE: (Ipv4Addr, Ipv6Addr) =
+    (Ipv4Addr::new(192, 0, 2, 1), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1));
+/// What the log says about `node.proto_dist = inet_tls`.
+const NOISE_NOT_TLS: &str = "node.proto_dist asks for TLS. Links between nodes are always \
+    encrypted and authenticated with the cookie (Noise), so they need no certificate, and \
+    node.ssl_dist_optfile is not read";
+
+impl Source {
+    /// * `offset`: the number that is added to each port.
+    pub(super) fn cluster(&self, offset: u16) -> Result<ClusterSettings, ConfigError> {
+        let family = self.family()?;
+        let listen = self.peer_listeners(family, offset)?;
+        let first = listen[0].port();
+        // With `listen.peers` alone, an address without a port means port 6369 in every version.
+        let is_moved = self.has("node.dist_listen_min");
+        let configured = if is_moved { first.saturating_sub(offset) } else { PEER_PORT_DEFAULT };
+        let (beginning, discovery) =
+            self.discovery(PeerPorts { configured, first, offset }, family)?;
+        let provider = discovery.provider.as_ref();
+        let given = self.text("node.host").trim_matches(['[', ']']);
+        let host = match given {
+            "" => provider.and_then(|one| own_ip(one, listen[0].ip())).map(|ip| ip.to_string()),
+            host => Some(host.to_owned()),
+        };
+        let host = host.unwrap_or_else(host_name);
+        self.read("node.host", |_| {
+            NodeName::parse_with_host("n", &host).map_err(|e| e.to_string())
+        })?;
+        let app = match provider {
+            Some(Provider::Dns(_)) => self.text("cluster.dns.app"),
+            Some(Provider::K8s(_)) => self.text("cluster.k8s.app_name"),
+            Some(Provider::Mcast(_) | Provider::Etcd(_)) | None => "tern",
+        };
+        let name = self.read("node.name", |text| {
+            let text = if text.is_empty() { app } else { text };
+            NodeName::parse_with_host(text, &host).map_err(|error| error.to_string())
+        })?;
+        let host = if given.is_empty() { name.host().trim_matches(['[', ']']) } else { given };
+        let address = match self.text("cluster.address") {
+            "" if host.contains(':') => format!("[{host}]:0"),
+            "" => format!("{host}:0"),
+            text => text.to_owned(),
+        };
+        let (name, cookie) = (name.as_str().to_owned(), self.cookie()?);
+        Ok(ClusterSettings { name, listen, address, family, cookie, beginning, discovery })
+    }
+
+    /// Returns what the log must say about settings that mean something else in Tern.
+    pub(super) fn remarks(&self) -> Vec<&'static str> {
+        let asks_for_tls = self.text("node.proto_dist").to_lowercase().ends_with("_tls");
+        asks_for_tls.then_some(NOISE_NOT_TLS).into_iter().collect()
+    }
+
+    fn family(&self) -> Result<Family, ConfigError> {
+        let is_aaaa = self.text("cluster.discovery").eq_ignore_ascii_case("dns")
+            && self.text("cluster.dns.type").eq_ignore_ascii_case("aaaa");
+        self.read("node.proto_dist", |text| match &*text.to_lowercase() {
+            _ if is_aaaa && self.is_default("node.proto_dist") => Ok(Family::V6),
+            "inet_tcp" | "inet_tls" => Ok(Family::V4),
+            "inet6_tcp" | "inet6_tls" => Ok(Family::V6),
+            _ => Err(format!("`{text}` is none of inet_tcp, inet6_tcp, inet_tls, inet6_tls")),
+        })
+    }
+
+    /// Returns the addresses on which the node tries to listen for other nodes; at least one.
+    fn peer_listeners(&self, family: Family, offset: u16) -> Result<Vec<SocketAddr>, ConfigError> {
+        let mut listen = self.read("listen.peers", |text| port_range(text, offset))?;
+        if self.has("node.dist_listen_min") || self.has("node.dist_listen_max") {
+            let first = self.read("node.dist_listen_min", |text| match text {
+                "" => Ok(PEER_PORT_DEFAULT),
+                text => number(text),
+            })?;
+            listen = self.read("node.dist_listen_max", |text| {
+                let last = if text.is_empty() { first } else { number(text)? };
+                ports(listen[0].ip(), first, last, offset)
+            })?;
+        }
+        if family == Family::V6 && self.is_default("listen.peers") {
+            listen.iter_mut().for_each(|one| one.set_ip(Ipv6Addr::UNSPECIFIED.into()));
+        }
+        Ok(listen)
+    }
+
+    fn cookie(&self) -> Result<Option<Zeroizing<String>>, ConfigError> {
+        let setting = ["cluster.cookie", "node.cookie"].into_iter().find(|one| self.has(one));
+        let read = |setting| {
+            self.read(setting, |text| {
+                judge_cookie(text).map_err(|error| error.to_string())?;
+                Ok(Zeroizing::new(text.to_owned()))
+            })
+        };
+        setting.map(read).transpose()
+    }
+}
+
+/// Returns the IP address at which other nodes probably reach this machine. The host name of a
+/// container is unknown to other containers, so a node with discovery does not announce it.
+///
+/// * `listens`: the IP address on which the node listens for other nodes.
+fn own_ip(provider: &Provider, listens: IpAddr) -> Option<IpAddr> {
+    if !listens.is_unspecified() {
+        return Some(listens);
+    }
+    let near: Option<IpAddr> = match provider {
+        Provider::Mcast(mcast) if mcast.interface.is_unspecified() => Some(mcast.group.into()),
+        Provider::Mcast(mcast) => Some(mcast.interface.into()),
+        Provider::Dns(dns) => dns.servers.first().map(SocketAddr::ip),
+        Provider::Etcd(etcd) => etcd.servers[0].address.host().parse().ok(),
+        Provider::K8s(k8s) => k8s.server.address.host().parse().ok(),
+    };
+    let far = if listens.is_ipv6() { NOWHERE.1.into() } else { NOWHERE.0.into() };
+    // Connecting a UDP socket only chooses a route, and sends nothing.
+    let source_towards = |target: IpAddr| {
+        let socket = UdpSocket::bind((listens, 0)).ok()?;
+        socket.connect((target, PEER_PORT_DEFAULT)).ok()?;
+        Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified())
+    };
+    near.filter(|ip| !ip.is_loopback()).into_iter().chain([far]).find_map(source_towards)
+}
+
+/// Returns the host name of this computer, as the kernel knows it.
+fn host_name() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    match name.trim() {
+        "" => "localhost".to_owned(),
+        name => name.to_owned(),
+    }
+}
+
+/// Reads an address with one port, or with a range of ports like `0.0.0.0:6369-7369`. Port 0 lets
+/// the operating system choose the port.
+fn port_range(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
+    let Some((head, last)) = text.rsplit_once('-').filter(|(head, _)| head.contains(':')) else {
+        return addresses(text, offset);
+    };
+    let first = match addresses(head, 0)?.as_slice() {
+        [only] => *only,
+        _ => return Err("one address is needed".to_owned()),
+    };
+    let last: u16 = last.trim().parse().map_err(|_| format!("`{last}` is no port"))?;
+    ports(first.ip(), first.port(), last, offset)
+}
+
+/// Returns the addresses from port `first` to port `last`, each moved by `offset`.
+fn ports(ip: IpAddr, first: u16, last: u16, offset: u16) -> Result<Vec<SocketAddr>, String> {
+    if last < first || first == 0 {
+        return Err(format!("{first} to {last} is no range of ports"));
+    }
+    (first..=last)
+        .map(|port| {
+            let port = port.checked_add(offset).ok_or(format!("{port} + {offset} is no port"))?;
+            Ok(SocketAddr::new(ip, port))
+        })
+        .collect()
+}

@@ -1,0 +1,118 @@
+//! Finds nodes by the A, AAAA or SRV records of a DNS name.
+//!
+//! Sources: RFC 1035, RFC 3596 (AAAA), RFC 2782 (SRV).
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use cluster::discovery::{ADDRESSES_MAX, Finding};
+use cluster::identity::PeerAddress;
+use futures_util::future::join_all;
+use hickory_resolver::TokioResolver;
+use hickory_resolver::config::{NameServerConfig, ResolverConfig};
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::proto::rr::{RData, Record, RecordType};
+use host::discovery::Board;
+
+use super::{addresses_of, pause};
+
+/// Shortest and longest time between two questions. Between them, the TTL of the answer counts.
+const ASK_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+/// Time limit for one name server to answer.
+const SERVER_MAX: Duration = Duration::from_secs(2);
+/// Time limit for all questions that one list of nodes needs.
+const LOOKUP_MAX: Duration = Duration::from_secs(8);
+
+/// The settings `cluster.dns.*`.
+#[derive(Clone, Debug)]
+pub(crate) struct Dns {
+    pub(crate) name: String,
+    /// A, AAAA or SRV.
+    pub(crate) record: RecordType,
+    /// The type of the records that give the addresses of SRV targets: A or AAAA.
+    pub(crate) target_record: RecordType,
+    /// Name servers to ask. If there are none, the node asks those of the system.
+    pub(crate) servers: Vec<SocketAddr>,
+    /// Ports at which nodes listen, for records without a port.
+    pub(crate) ports: Vec<u16>,
+}
+
+impl Dns {
+    pub(super) async fn run(&self, board: &Board) {
+        loop {
+            let asked = tokio::time::Instant::now();
+            let found = tokio::time::timeout(LOOKUP_MAX, self.look_up()).await;
+            let found = found.unwrap_or_else(|_| Err("no name server answers".to_owned()));
+            let ttl = found.as_ref().map_or(Duration::ZERO, |(_, ttl)| *ttl);
+            board.post(match found {
+                Ok((addresses, _)) => Ok(Finding { addresses, obstacle: None }),
+                Err(why) => Err(format!("DNS gives no answer for {}: {why}", self.name)),
+            });
+            pause(board, asked, ttl.clamp(ASK_EVERY.0, ASK_EVERY.1)).await;
+        }
+    }
+
+    /// Makes a resolver without a cache, which knows the present content of `/etc/resolv.conf`.
+    fn resolver(&self) -> Result<TokioResolver, String> {
+        let server = |address: &SocketAddr| {
+            let mut server = NameServerConfig::udp_and_tcp(address.ip());
+            server.connections.iter_mut().for_each(|one| one.port = address.port());
+            server
+        };
+        let mut builder = if self.servers.is_empty() {
+            TokioResolver::builder_tokio()
+                .map_err(|error| format!("/etc/resolv.conf: {error}; set cluster.dns.server"))?
+        } else {
+            let config =
+                ResolverConfig::from_name_servers(self.servers.iter().map(server).collect());
+            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
+        };
+        let options = builder.options_mut();
+        (options.timeout, options.attempts, options.cache_size) = (SERVER_MAX, 1, 0);
+        builder.build().map_err(|error| error.to_string())
+    }
+
+    /// Returns the addresses of the nodes, and the shortest TTL of their records.
+    async fn look_up(&self) -> Result<(Vec<PeerAddress>, Duration), String> {
+        let resolver = self.resolver()?;
+        let found = records(&resolver, &self.name, self.record).await?;
+        let ttl = found.iter().map(|record| record.ttl).min().unwrap_or(0);
+        let mut addresses = at_ports(&found, &self.ports);
+        let services = found.iter().filter_map(|record| {
+            let RData::SRV(service) = &record.data else { return None };
+            Some((service.target.to_ascii(), service.port))
+        });
+        let services: Vec<(String, u16)> = services.collect();
+        if services.len() > ADDRESSES_MAX {
+            return Err(format!("{} SRV records are more than {ADDRESSES_MAX}", services.len()));
+        }
+        // A target without an address must not hide the other nodes.
+        let targets = services.iter().map(|(name, _)| records(&resolver, name, self.target_record));
+        for ((name, port), found) in services.iter().zip(join_all(targets).await) {
+            match at_ports(&found.unwrap_or_default(), &[*port]) {
+                none if none.is_empty() => addresses.extend(addresses_of(name, &[*port])),
+                some => addresses.extend(some),
+            }
+        }
+        Ok((addresses, Duration::from_secs(ttl.into())))
+    }
+}
+
+/// Returns the records of a name. A name that does not exist has none.
+async fn records(
+    resolver: &TokioResolver,
+    name: &str,
+    kind: RecordType,
+) -> Result<Vec<Record>, String> {
+    match resolver.lookup(name, kind).await {
+        Ok(lookup) => Ok(lookup.answers().to_vec()),
+        Err(error) if error.is_no_records_found() => Ok(Vec::new()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Returns the addresses of the A and AAAA records, each at all of these ports.
+fn at_ports(records: &[Record], ports: &[u16]) -> Vec<PeerAddress> {
+    let hosts = records.iter().filter_map(|record| record.data.ip_addr());
+    hosts.flat_map(|host| addresses_of(&host.to_string(), ports)).collect()
+}

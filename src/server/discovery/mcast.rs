@@ -1,0 +1,103 @@
+//! Finds nodes by IPv4 multicast. Each node sends a [`cluster::discovery::beacon`] every second.
+//!
+//! Source: RFC 1112 for the group, ip(7) for the options of the socket.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use cluster::discovery::beacon::BEACON_BYTES_MAX;
+use cluster::discovery::{Finding, Heard, Posture};
+use host::discovery::Board;
+use socket2::{Domain, Socket, Type};
+use tokio::net::UdpSocket;
+use tokio::time::Instant;
+
+use super::notice;
+
+/// Time between two beacons of a node.
+const BEACON_EVERY: Duration = Duration::from_secs(1);
+
+/// The settings `cluster.mcast.*`.
+#[derive(Clone, Debug)]
+pub(crate) struct Mcast {
+    pub(crate) group: Ipv4Addr,
+    /// A node listens on the first port that it can have, and sends to all of them.
+    pub(crate) ports: Vec<u16>,
+    /// Address of the interface to use. With 0.0.0.0, the route to the group decides.
+    pub(crate) interface: Ipv4Addr,
+    /// Number of routers that a beacon may pass, plus one.
+    pub(crate) ttl: u8,
+    /// Whether other nodes on the same machine receive the beacons.
+    pub(crate) loops: bool,
+}
+
+impl Mcast {
+    pub(super) async fn run(&self, board: &Board) {
+        loop {
+            let error = match self.join() {
+                Ok(socket) => self.exchange(&socket, board).await,
+                Err(error) => error,
+            };
+            let advice = if error.kind() == io::ErrorKind::AddrInUse {
+                "other programs hold all of cluster.mcast.ports"
+            } else {
+                "set cluster.mcast.iface to this machine's address in the nodes' network"
+            };
+            board.post(Err(format!("multicast to {} fails: {error}; {advice}", self.group)));
+            tokio::time::sleep(BEACON_EVERY).await;
+        }
+    }
+
+    /// Binds the first free port, and joins the group. Nodes on one machine share a port.
+    fn join(&self) -> io::Result<UdpSocket> {
+        for (taken, port) in self.ports.iter().enumerate() {
+            let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
+            socket.set_reuse_address(true)?;
+            match socket.bind(&SocketAddr::from((self.group, *port)).into()) {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => continue,
+                bound => bound?,
+            }
+            socket.join_multicast_v4(&self.group, &self.interface)?;
+            socket.set_multicast_if_v4(&self.interface)?;
+            socket.set_multicast_ttl_v4(self.ttl.into())?;
+            socket.set_multicast_loop_v4(self.loops)?;
+            socket.set_nonblocking(true)?;
+            if taken > 0 {
+                let busy = &self.ports[..taken];
+                tracing::warn!(?busy, port, "a multicast port is in use: this node takes the next");
+            }
+            return UdpSocket::from_std(socket.into());
+        }
+        Err(io::ErrorKind::AddrInUse.into())
+    }
+
+    /// Sends and receives beacons until the socket fails.
+    async fn exchange(&self, socket: &UdpSocket, board: &Board) -> io::Error {
+        let began = Instant::now();
+        let now = || clock::Instant::ZERO + began.elapsed();
+        // One byte more shows that a datagram is too long.
+        let (mut heard, mut buffer) = (Heard::default(), [0; BEACON_BYTES_MAX + 1]);
+        loop {
+            let own = notice(board).await;
+            let beacon = own.beacon_key.seal(&own.address);
+            for port in self.ports.iter().filter(|_| own.posture != Posture::Apart) {
+                if let Err(error) = socket.send_to(&beacon, (self.group, *port)).await {
+                    return error;
+                }
+            }
+            let until = Instant::now() + BEACON_EVERY;
+            while Instant::now() < until {
+                match tokio::time::timeout_at(until, socket.recv(&mut buffer)).await {
+                    Ok(Ok(length)) => match own.beacon_key.open(&buffer[..length]) {
+                        Some(address) => heard.note(now(), address),
+                        None => board.count_ignored(),
+                    },
+                    Ok(Err(error)) => return error,
+                    Err(_) => {}
+                }
+            }
+            board.post(Ok(Finding { addresses: heard.addresses(now()), obstacle: None }));
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Tests how nodes find each other: by a list, by multicast, by DNS and by etcd. The settings in the
+//! tests named `..guide..` are those that users of EMQX know.
+//!
+//! `TERN_ROUNDS` sets how often the tests of first starts begin a new cluster.
+
+mod dns;
+mod etcd;
+mod listed;
+mod mcast;
+
+use std::net::Ipv4Addr;
+
+use serde_json::Value;
+use tests::directory::own_addresses;
+use tests::{Tern, eventually};
+
+use super::{COOKIE, SOON, set_aside};
+
+/// Number of first starts that a test tries.
+fn rounds() -> u32 {
+    std::env::var("TERN_ROUNDS").map_or(5, |text| text.parse().unwrap())
+}
+
+/// Prepares a node with the cookie and without a name.
+fn nameless() -> Tern {
+    let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
+    node.set("cluster.cookie", COOKIE);
+    node
+}
+
+/// Prepares nodes that have the same ports at different loopback addresses, like machines.
+fn machines(count: u32) -> Vec<Tern> {
+    let first = own_addresses().to_bits();
+    let mut nodes: Vec<Tern> = Vec::new();
+    for number in 1..=count {
+        let mut node = nameless();
+        node.live_at(Ipv4Addr::from(first + number));
+        if let Some(other) = nodes.first() {
+            node.move_ports_like(other);
+        }
+        nodes.push(node);
+    }
+    nodes
+}
+
+/// Gives all nodes the settings in `lines`, of which each is `name = value`.
+fn configure(nodes: &mut [Tern], lines: &str) {
+    for (name, value) in lines.lines().filter_map(|line| line.split_once('=')) {
+        nodes.iter_mut().for_each(|node| node.set(name.trim(), value.trim()));
+    }
+}
+
+fn logs(nodes: &[Tern]) -> String {
+    nodes.iter().map(Tern::log).collect::<Vec<_>>().join("\n-----\n")
+}
+
+/// Calls the API of a node whose process may have just started.
+fn get(node: &Tern, path: &str) -> Value {
+    eventually("the node answers", SOON, || node.get("/health/live"));
+    node.call("GET", path, "").1
+}
+
+/// Waits until `condition` holds, and shows the logs of the nodes if it does not.
+fn wait(what: &str, nodes: &[Tern], mut condition: impl FnMut() -> bool) {
+    let since = std::time::Instant::now();
+    while !condition() {
+        assert!(since.elapsed() < SOON, "not in time: {what}\n{}", logs(nodes));
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+}
+
+/// Waits until exactly these nodes are the running voters of one cluster, and returns its id.
+fn are_one(nodes: &[Tern]) -> Value {
+    let mut id = Value::Null;
+    wait("one cluster", nodes, || {
+        let infos: Vec<Value> = nodes.iter().map(|node| get(node, "/api/v1/cluster")).collect();
+        let running = |info: &Value| {
+            let members = info["members"].as_array().into_iter().flatten();
+            members.filter(|one| one["votes"] == true && one["running"] == true).count()
+        };
+        id = infos[0]["clusterId"].clone();
+        infos.iter().all(|info| info["clusterId"] == id && running(info) == nodes.len())
+    });
+    id
+}
+
+/// Starts empty nodes at once. They must found one cluster, and no second one on the way.
+fn start_as_one(nodes: &mut [Tern]) -> Value {
+    nodes.iter_mut().for_each(Tern::spawn);
+    let id = are_one(nodes);
+    assert!(!nodes.iter().any(|node| set_aside(node, "pre-join")), "{}", logs(nodes));
+    nodes.iter_mut().for_each(Tern::wait_ready);
+    id
+}
+
+/// Checks that the cluster is the same as before, and still takes a change.
+fn is_undisturbed(nodes: &[Tern], id: &Value, application: &str) {
+    assert_eq!(&are_one(nodes), id);
+    nodes[0].ok(&["application", "add", application]);
+    assert!(!logs(nodes).contains("counts a member as down"), "{}", logs(nodes));
+}
+
+/// Waits until the answer of `GET /api/v1/discovery` contains a text.
+fn reports(node: &Tern, text: &str) {
+    let says = || get(node, "/api/v1/discovery").to_string().contains(text);
+    wait(&format!("discovery says {text:?}"), std::slice::from_ref(node), says);
+}

@@ -1,0 +1,203 @@
+//! Tests discovery by DNS against dnsmasq, and what happens after wrong answers.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use tests::directory::Dnsmasq;
+use tests::namespaces::Network;
+use tests::relay::Relay;
+
+use super::super::{add_device, devices_are, refused};
+use super::*;
+
+const DEVICE: &str = "70b3d57ed0001234";
+
+fn record(address: impl std::fmt::Display) -> String {
+    format!("--host-record=nodes.test,{address}")
+}
+
+fn records(nodes: &[Tern]) -> Vec<String> {
+    nodes.iter().map(|node| record(node.peers().ip())).collect()
+}
+
+/// Starts a name server with these records, and tells the nodes to ask it.
+fn served(nodes: &mut [Tern], records: &[String]) -> Dnsmasq {
+    let dns = Dnsmasq::start(records);
+    let lines = format!(
+        "cluster.discovery = dns
+         cluster.dns.name = nodes.test
+         cluster.dns.app  = ekka
+         cluster.dns.server = {}",
+        dns.address
+    );
+    configure(nodes, &lines);
+    dns
+}
+
+#[test]
+fn the_guide_with_dns_gives_one_cluster_at_all_first_starts() {
+    for _ in 0..rounds() {
+        let mut nodes = machines(3);
+        let all = records(&nodes);
+        let _dns = served(&mut nodes, &all);
+        start_as_one(&mut nodes);
+        let name = format!("ekka@{}", nodes[0].peers().ip());
+        assert_eq!(get(&nodes[0], "/api/v1/cluster")["name"], name);
+    }
+}
+
+/// The records change while the cluster runs. Their TTL is an hour, and the nodes ask earlier.
+#[test]
+fn dns_a() {
+    let mut nodes = machines(4);
+    let (all, last) = (records(&nodes), nodes[3].peers());
+    let lasting: Vec<String> = all[..3].iter().map(|one| format!("{one},3600")).collect();
+    let mut dns = served(&mut nodes, &lasting);
+    let id = start_as_one(&mut nodes[..3]);
+    dns.serve(&all);
+    let changed = Instant::now();
+    reports(&nodes[0], &last.to_string());
+    println!("followed after {:?}", changed.elapsed());
+
+    dns.serve(&[]);
+    reports(&nodes[0], "\"attempts\":[]");
+    let first = own_addresses().to_bits();
+    dns.serve(&(1..=250).map(|n| record(Ipv4Addr::from(first + n))).collect::<Vec<_>>());
+    reports(&nodes[0], "at most 64 are taken");
+    dns.stop();
+    reports(&nodes[0], "DNS gives no answer for nodes.test");
+    is_undisturbed(&nodes[..3], &id, "office");
+
+    dns.serve(&all);
+    nodes[3].spawn();
+    assert_eq!(are_one(&nodes), id);
+}
+
+#[test]
+fn dns_aaaa() {
+    let network = match Network::build(0) {
+        Ok(network) => network,
+        Err(why) => return println!("skipped: {why}"),
+    };
+    network.enter();
+    let mut nodes = machines(3);
+    let addresses: Vec<String> = (1..=3).map(|number| format!("fd00::{number}")).collect();
+    for (node, address) in nodes.iter_mut().zip(&addresses) {
+        let added = Command::new("ip").args(["address", "add", address, "dev", "lo"]).status();
+        if !added.unwrap().success() {
+            return println!("skipped: this machine has no IPv6");
+        }
+        node.set("listen.peers", &format!("[{address}]:6369"));
+        node.set("cluster.dns.type", "aaaa");
+    }
+    let _dns = served(&mut nodes, &addresses.iter().map(record).collect::<Vec<_>>());
+    start_as_one(&mut nodes);
+    assert_eq!(get(&nodes[0], "/api/v1/cluster")["name"], "ekka@fd00::1");
+}
+
+/// The nodes share one address, so only the records tell their ports.
+#[test]
+fn dns_srv() {
+    let mut nodes: Vec<Tern> = (1..=3).map(super::super::prepared).collect();
+    let service = |node: &Tern| format!("--srv-host=nodes.test,here.test,{}", node.peers().port());
+    let mut all: Vec<String> = nodes.iter().map(service).collect();
+    all.push("--host-record=here.test,127.0.0.1".to_owned());
+    let _dns = served(&mut nodes, &all);
+    configure(&mut nodes, "cluster.dns.type = SRV");
+    start_as_one(&mut nodes);
+}
+
+/// The fourth node is stopped by a signal, so that connections to it stay silent.
+#[test]
+fn discovery_partial_unreachable() {
+    let mut nodes = machines(4);
+    let all = records(&nodes);
+    let _dns = served(&mut nodes, &all);
+    configure(&mut nodes, "cluster.expect = 4");
+    nodes[3].spawn();
+    reports(&nodes[3], "a new one needs 3 nodes, of which 1 can be reached");
+    let (_, health) = nodes[3].get("/health/ready").unwrap();
+    assert!(health.contains("cluster.expect"), "{health}");
+    nodes[3].signal("STOP");
+    let id = start_as_one(&mut nodes[..3]);
+    reports(&nodes[0], "no answer");
+    nodes[3].signal("CONT");
+    assert_eq!(are_one(&nodes), id);
+}
+
+/// One name server knows only the first node, and another one knows nothing.
+#[test]
+fn a_new_node_that_gets_no_address_is_found_by_the_cluster() {
+    let mut nodes = machines(2);
+    let all = records(&nodes);
+    let (mut dns, _empty) = (served(&mut nodes[..1], &all[..1]), served(&mut nodes[1..], &[]));
+    nodes[0].set("cluster.expect", "1");
+    nodes[1].spawn();
+    let id = start_as_one(&mut nodes[..1]);
+    reports(&nodes[1], "a new one needs 2 nodes");
+    dns.serve(&all);
+    assert_eq!(are_one(&nodes), id);
+    assert!(!set_aside(&nodes[1], "pre-join"));
+}
+
+/// Three groups do not know of each other, and expect too few nodes. Then DNS lists all nodes.
+#[test]
+fn an_empty_second_cluster_dissolves_and_one_with_data_raises_an_alert() {
+    let mut nodes = machines(4);
+    let all = records(&nodes);
+    let mut servers =
+        [0..1, 1..3, 3..4].map(|group| served(&mut nodes[group.clone()], &all[group]));
+    configure(&mut nodes, "cluster.expect = 1");
+    nodes.iter_mut().for_each(Tern::spawn);
+    let ids = [0..1, 1..3, 3..4].map(|group| are_one(&nodes[group]));
+    nodes.iter_mut().for_each(Tern::wait_ready);
+    add_device(&nodes[0], DEVICE);
+    nodes[3].ok(&["application", "add", "other"]);
+
+    servers[..2].iter_mut().for_each(|dns| dns.serve(&all[..3]));
+    assert_eq!(are_one(&nodes[..3]), ids[0]);
+    devices_are(&nodes[2], &[DEVICE]);
+
+    servers[0].serve(&all);
+    for node in [&nodes[0], &nodes[3]] {
+        let says = || get(node, "/api/v1/cluster").to_string().contains("a second cluster");
+        wait("the alert", &nodes, says);
+    }
+    assert_eq!([are_one(&nodes[..3]), are_one(&nodes[3..])], [ids[0].clone(), ids[2].clone()]);
+}
+
+/// The node that has left is empty, like the cluster. Neither may join the other by itself.
+#[test]
+fn a_node_that_has_left_is_not_found_again_until_discovery_is_enabled() {
+    let mut nodes = machines(3);
+    let all = records(&nodes);
+    let _dns = served(&mut nodes, &all);
+    let id = start_as_one(&mut nodes);
+    nodes[2].ok(&["cluster", "leave"]);
+    reports(&nodes[0], "has left its cluster");
+    // Nothing must happen, so there is no condition to wait for. Nodes look every four seconds.
+    let seconds = std::env::var("TERN_SECONDS").map_or(6, |text| text.parse().unwrap());
+    std::thread::sleep(Duration::from_secs(seconds));
+    assert_eq!(are_one(&nodes[..2]), id);
+    reports(&nodes[2], "tern discovery enable");
+    nodes[2].ok(&["discovery", "enable"]);
+    assert_eq!(are_one(&nodes), id);
+}
+
+/// DNS gives the address of a relay in front of the node, as for a service with a cluster IP.
+#[test]
+fn one_balanced_address_and_a_foreign_cluster_are_named() {
+    let mut nodes = machines(3);
+    let (balanced, foreign) = (nodes.pop().unwrap().peers(), records(&nodes[1..]));
+    let _relay = Relay::start(balanced, nodes[0].peers());
+    let mut dns = served(&mut nodes[..1], &[record(balanced.ip())]);
+    nodes[1].set("cluster.name", "other");
+    nodes.iter_mut().for_each(Tern::spawn);
+    reports(&nodes[0], "this service is not headless");
+    wait("the log line", &nodes, || nodes[0].log().contains("this service is not headless"));
+    dns.serve(&foreign);
+    reports(&nodes[0], "secret mismatch");
+    assert_eq!(nodes[0].get("/health/ready").unwrap().0, 503);
+    nodes[1].wait_ready();
+    assert!(refused(&nodes[1], &["discovery", "enable"]).contains("cluster.discovery is off"));
+}
