@@ -134,6 +134,7 @@ impl Etcd {
         let mut command = Command::new("etcd");
         command
             .args(["--enable-v2", "--heartbeat-interval=20", "--election-timeout=100"])
+            .arg("--bcrypt-cost=4")
             .args(["--listen-client-urls", &self.url, "--advertise-client-urls", &self.url])
             .args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers])
             .arg(format!("--initial-cluster=default={peers}"))

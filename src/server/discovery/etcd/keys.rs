@@ -3,15 +3,21 @@
 //! Sources: "Why gRPC gateway" in the documentation of etcd 3.6; `src/ekka_cluster_etcd.erl` of
 //! repository emqx/ekka for the calls of version 2. The tests run against etcd 3.4.
 
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cluster::discovery::ADDRESSES_MAX;
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::Etcd;
 use crate::cli::client::part;
 use crate::discovery::fetch::{Answer, Origin, Question, ask};
+
+/// Shortest time between two logins.
+const LOGIN_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a key stays in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +34,8 @@ pub(super) struct Keys<'a> {
     turn: usize,
     /// Version 3: the token of the login.
     token: Option<String>,
+    /// Version 3: the earliest time for the next login.
+    login_at: Instant,
     /// Version 3: the id of this node's lease.
     lease: Option<String>,
     /// Version 3: the value that this node has written under its lease, and its key.
@@ -36,16 +44,16 @@ pub(super) struct Keys<'a> {
 
 impl<'a> Keys<'a> {
     pub(super) fn new(etcd: &'a Etcd, turn: usize) -> Self {
-        Self { etcd, turn, token: None, lease: None, held: None }
+        Self { etcd, turn, token: None, login_at: Instant::now(), lease: None, held: None }
     }
 
     pub(super) fn server(&self) -> &'a Origin {
         &self.etcd.servers[self.turn % self.etcd.servers.len()]
     }
 
-    /// Turns to the next server, and logs in anew there. A token ends when etcd restarts.
+    /// Turns to the next server of the list.
     pub(super) fn change_server(&mut self) {
-        (self.turn, self.token) = (self.turn + 1, None);
+        self.turn += 1;
     }
 
     /// Renews this node's lease, and makes sure that `key` has this value as long as the lease.
@@ -166,16 +174,27 @@ impl<'a> Keys<'a> {
         }
     }
 
+    /// Calls version 3 of the API. Logs in if there is no token, or if etcd refuses the token.
     async fn v3(&mut self, call: &str, body: &Value) -> Result<Value, String> {
-        if let (Some((name, password)), None) = (&self.etcd.login, &self.token) {
-            let login = json!({"name": name, "password": password.as_str()});
-            let answer = self.post("auth/authenticate", &login).await?;
-            self.token = answer["token"].as_str().map(str::to_owned);
+        let Some((name, password)) = &self.etcd.login else {
+            return self.post(call, body).await?.success();
+        };
+        if self.token.is_some() {
+            match self.post(call, body).await?.success() {
+                Ok(answer) => return Ok(answer),
+                Err(_) => self.token = None,
+            }
         }
-        self.post(call, body).await
+        // Checking a password is expensive for etcd, so a node that fails must not try too often.
+        tokio::time::sleep_until(self.login_at).await;
+        self.login_at = Instant::now() + LOGIN_EVERY;
+        let login = json!({"name": name, "password": password.as_str()});
+        let answer = self.post("auth/authenticate", &login).await?.success()?;
+        self.token = answer["token"].as_str().map(str::to_owned);
+        self.post(call, body).await?.success()
     }
 
-    async fn post(&self, call: &str, body: &Value) -> Result<Value, String> {
+    async fn post(&self, call: &str, body: &Value) -> Result<Answer, String> {
         let question = Question {
             method: Method::POST,
             path: &format!("/v3/{call}"),
@@ -188,7 +207,7 @@ impl<'a> Keys<'a> {
                         or cluster.etcd.version = v2"
                 .to_owned());
         }
-        answer.success()
+        Ok(answer)
     }
 
     async fn v2(&self, method: Method, key: &str, form: Option<String>) -> Result<Answer, String> {
