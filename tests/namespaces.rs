@@ -78,7 +78,8 @@ impl Network {
         Ok(network)
     }
 
-    /// Returns the name of a host's namespace. The host 0 means the bridge.
+    /// Returns the name of a host's namespace. Host number 0 is the Ethernet bridge between the
+    /// other hosts.
     pub fn name(&self, host: u8) -> String {
         format!("{PREFIX}{}-{}-{host}", std::process::id(), self.number)
     }

@@ -35,8 +35,8 @@ vocabulary! {
     /// is called a lane. The lanes are sorted by kind, so that arrows for uplinks point upwards and
     /// arrows for downlinks point downwards.
     LaneKind {
-        /// The simulated world, whose lane shows the phases of the simulation and the results of
-        /// the checkers.
+        /// The simulation itself. Its row in the picture shows the phases of the run and the
+        /// results of the checkers.
         World = "world",
         /// An MQTT client or an operator.
         Client = "client",

@@ -113,7 +113,7 @@ pub enum Output {
         /// [`Gateways::handle_stray_tx_ack`]: crate::Gateways::handle_stray_tx_ack
         datagram: Vec<u8>,
     },
-    /// A gateway has confirmed the address for its downlinks.
+    /// A gateway has told this node again at which network address it receives downlinks.
     PathConfirmed {
         /// The gateway that confirmed its address.
         gateway: GatewayEui,

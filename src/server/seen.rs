@@ -25,7 +25,7 @@ const FILE: &str = "gateways.seen";
 const NOTE_EVERY: Duration = Duration::from_secs(20);
 /// Number of gateways that the node returns in one answer.
 const PAGE: u32 = 1_000;
-/// Maximum number of gateways whose times the server remembers.
+/// Maximum number of gateways for which the server remembers when it last heard them.
 const GATEWAYS_MAX: usize = 100_000;
 
 /// The time at which the server last received data from each gateway, in this run or in an earlier

@@ -76,8 +76,8 @@ fn requests_that_are_too_large_too_slow_or_not_allowed() {
     before.compare(&tern, 64 * 1_024);
 }
 
-/// Sends a request that the server must answer with the HTTP status `status`. The server must count
-/// the reason once, and show it in `tern watch`.
+/// Sends a request that the server must answer with the HTTP status `status`. The server must add
+/// one to its counter for `reason`, and show the refusal in `tern watch`.
 fn is_refused(tern: &Tern, case: &str, request: &[u8], status: u16, reason: &str) -> String {
     let expected = Counters::read(tern).get(REFUSED, reason) + 1;
     let (told, answer) = raw(tern.http(), request);

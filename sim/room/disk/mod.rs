@@ -371,8 +371,8 @@ impl Disk {
         state.platter.restore(image, virtual_now());
     }
 
-    /// Replaces the whole content of the disk by copies of the files in an image. Like a file that
-    /// `cp` has written, each copy has a new file number. Call this function only while no process
+    /// Replaces the whole content of the disk by copies of the files in an image. Each copy gets a
+    /// new inode number, as it would from the command `cp`. Call this function only while no process
     /// uses the disk. The call cancels all planned faults, except the power cut of
     /// [`Self::cut_at_write`].
     pub fn restore_copies(&self, image: &Image) {

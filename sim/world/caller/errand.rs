@@ -212,8 +212,8 @@ fn item_id(name: &str) -> String {
     Id::from_random(id).to_string()
 }
 
-/// Returns the value that all fields of a test object contain. If the fields contain different
-/// values, returns an invalid text, which the history checker reports as a violation.
+/// The simulator writes the same text into each field of an object. Returns this text. If the
+/// fields differ, returns an invalid text, which the history checker reports as a violation.
 fn value_of(parts: &[&str], tags: &Tags) -> RegisterOutput {
     let tag = tags.get(TAG).map_or("", String::as_str);
     if parts.iter().all(|part| *part == tag) {

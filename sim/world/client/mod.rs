@@ -82,8 +82,7 @@ struct Shown {
     settled: bool,
     mood: Mood,
     resting: bool,
-    /// The addresses of the nodes to which the client may connect, or an empty list if all nodes
-    /// are allowed.
+    /// If this list is not empty, the client connects only to the nodes at these addresses.
     core: Vec<SocketAddr>,
     /// The account to which the client must change, if any.
     account: Option<Account>,

@@ -77,8 +77,8 @@ impl<R: AsyncRuntime> Shared<R> {
         })
     }
 
-    /// Registers a new run of openraft, and forbids earlier runs to apply log entries. Returns the
-    /// number of the new run of openraft.
+    /// Records that openraft has started again, and forbids its earlier instances to apply log
+    /// entries. Returns how often openraft has started.
     pub(crate) async fn take_over(&self) -> u64 {
         let mut applied = self.applied.lock().await;
         applied.run += 1;

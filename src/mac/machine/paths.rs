@@ -27,8 +27,8 @@ const TX_CHAIN: u8 = 0;
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     pub(super) gateway: GatewayEui,
-    /// The gateway's counter at the end of the uplink. Receive windows are calculated from this
-    /// counter value.
+    /// The time on the gateway's microsecond counter when the uplink ended. Receive windows are
+    /// calculated from this time.
     uplink: CounterSight,
     antenna: u8,
     /// Data that the gateway's protocol needs back in the answer: see [`lorawan::Uplink::context`].

@@ -8,9 +8,9 @@
 //! A grant is a range of downlink counter values for one node. It contains a single value, or many
 //! for a device with confirmed uplinks or ADR. A node that has many counter values can acknowledge
 //! uplinks without asking the log. The log grants downlink counter values to the node that proposes
-//! the uplink. The node that hears the device gets them instead at the first uplink of a session,
-//! and after [`AWAY_MAX`] consecutive uplinks that the home node's gateways missed. The log always
-//! grants AFCntDown values one at a time.
+//! the uplink. In two cases, the grant goes to a node that hears the device. One case is the first
+//! uplink of a session. The other case is that the home node's gateways have missed [`AWAY_MAX`]
+//! uplinks in a row. The log always grants AFCntDown values one at a time.
 
 use clock::WallTime;
 use sabotage::Bug;

@@ -230,7 +230,8 @@ impl Broker {
         }
         let Some(stream) = self.names.get(name).copied() else { return };
         let Some(client) = self.clients.get(&stream) else { return };
-        // The log decides between two persistent connections. The stamps could pick the other one.
+        // The log decides which of two persistent connections stays. Comparing their time stamps
+        // here could close the connection that the log keeps.
         if persistent && client.persistent || sabotage::planted(Bug::TakeOverUnheard) {
             return;
         }

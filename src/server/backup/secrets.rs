@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use super::BackupError;
 
-/// Number of the key that is derived from the passphrase. A [`Vault`] needs a number for its key.
+/// The id under which a [`Vault`] knows the key that is derived from the passphrase.
 const KEY: u32 = 1;
 /// Purpose of the encrypted keys, so that no other ciphertext is accepted in their place.
 const PURPOSE: &[u8] = b"tern backup secrets 1";

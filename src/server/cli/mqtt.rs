@@ -12,7 +12,8 @@ use super::network::ListArgs;
 use super::print::{Out, clean};
 use super::width::{pad, width_of};
 
-/// Number of comparisons before `tern routes check` believes a difference, and the pause between.
+/// How often `tern routes check` compares the tables before it reports a difference, and how long
+/// it pauses after each comparison.
 const CHECKS: (u32, Duration) = (5, Duration::from_millis(200));
 
 #[derive(Debug, Subcommand)]

@@ -24,7 +24,7 @@ struct Reading {
     cut_off: bool,
     /// When the device received an acknowledgement.
     acknowledged_at: Option<Instant>,
-    /// The nodes that have taken the reading from a gateway.
+    /// The nodes that have received this uplink from a gateway.
     takers: BTreeSet<usize>,
     /// The ids of its events.
     events: BTreeSet<String>,
