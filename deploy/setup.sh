@@ -11,6 +11,7 @@ declare -A needed=(
   [/usr/sbin/dnsmasq]=dnsmasq-base
   [etcd]=etcd-server
   [etcdctl]=etcd-client
+  [/usr/sbin/nft]=nftables
   [chromium]=chromium
 )
 missing=()

@@ -66,6 +66,11 @@ impl Tern {
         self.arguments.extend(["--set".to_owned(), format!("{name}={value}")]);
     }
 
+    /// Sets an environment variable, which takes effect at the next start.
+    pub fn export(&mut self, name: &'static str, value: &str) {
+        self.environment.push((name, value.into()));
+    }
+
     /// Sets the wall clock that the process uses from its next start on.
     pub fn use_clock(&mut self, clock: &WallClock) {
         self.environment.extend(clock.environment());

@@ -242,8 +242,8 @@ fn waiting_text(obstacle: Option<&str>, (present, needed): (usize, usize)) -> St
         Some(obstacle) => obstacle.to_owned(),
         None if present < needed => format!(
             "discovery finds no cluster, and a new one needs {needed} nodes, of which {present} \
-             can be reached. Start the other nodes, or set cluster.expect to the number of nodes \
-             that you have"
+             can be reached. Start the other nodes with the same cookie, or set cluster.expect to \
+             the number of nodes that you have"
         ),
         None => "the nodes that were found are founding a cluster".to_owned(),
     }

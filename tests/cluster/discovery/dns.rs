@@ -201,3 +201,25 @@ fn one_balanced_address_and_a_foreign_cluster_are_named() {
     nodes[1].wait_ready();
     assert!(refused(&nodes[1], &["discovery", "enable"]).contains("cluster.discovery is off"));
 }
+
+/// The variables stand for the command line in the guide of eWallet.
+#[test]
+fn the_guide_with_node_dns_starts_a_cluster() {
+    let first = own_addresses().to_bits();
+    let hosts = [1, 2, 3].map(|number| Ipv4Addr::from(first + number));
+    let dns = Dnsmasq::start(&hosts.map(record));
+    let mut nodes = machines(3);
+    for (node, host) in nodes.iter_mut().zip(hosts) {
+        node.set("cluster.cookie", "");
+        node.set("listen.peers", &format!("{host}:1"));
+        node.set("node.dist_listen_min", "6900");
+        node.set("node.dist_listen_max", "6909");
+        node.set("cluster.dns.server", &dns.address.to_string());
+        node.export("MIX_ENV", "prod");
+        node.export("NODE_DNS", "nodes.test");
+        node.export("NODE_NAME", &format!("ewallet@{host}"));
+        node.export("ERLANG_COOKIE", COOKIE);
+    }
+    start_as_one(&mut nodes);
+    reports(&nodes[0], &format!("{}:{}", hosts[2], 6_900 + nodes[2].port_offset()));
+}

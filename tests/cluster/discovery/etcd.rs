@@ -38,6 +38,12 @@ fn the_guide_with_etcd_gives_one_cluster_at_all_first_starts() {
 /// Four nodes start at once beside foreign keys. The key of a killed node ends.
 fn four_nodes(version: &str) {
     let etcd = Etcd::start();
+    for round in 0..std::env::var("TERN_ROUNDS").map_or(0, |_| rounds()) {
+        let mut nodes = machines(4);
+        told_of(&mut nodes, &etcd.url, &format!("round{round}"));
+        configure(&mut nodes, &format!("cluster.etcd.version = {version}"));
+        start_as_one(&mut nodes);
+    }
     let api = &version[1..];
     let (put, only) =
         if api == "2" { ("set", &[][..]) } else { ("put", &["--print-value-only"][..]) };

@@ -1,6 +1,9 @@
 //! Tests nodes with a list of seeds, and the settings of the links between nodes.
 
 use std::net::{Ipv6Addr, TcpListener};
+use std::process::Command;
+
+use tests::namespaces::Network;
 
 use super::*;
 
@@ -107,4 +110,36 @@ fn proto_dist_modes() {
         let says = |node: &Tern| node.log().contains("they need no certificate");
         assert_eq!([says(&nodes[0]), says(&nodes[1])], [false, true]);
     }
+}
+
+/// A firewall drops connections to the third node at first. Later it lets only the port for other
+/// nodes and the test's own HTTP requests pass.
+#[test]
+fn firewall_range() {
+    let network = match Network::build(0) {
+        Ok(network) => network,
+        Err(why) => return println!("skipped: {why}"),
+    };
+    network.enter();
+    let mut nodes = machines(3);
+    list_each_other(&mut nodes);
+    let (third, http) = (nodes[2].peers(), nodes[2].http().port());
+    let firewall = |rule: &str| {
+        let rules = format!(
+            "flush ruleset; add table inet wall; \
+             add chain inet wall in {{ type filter hook input priority 0; }}; \
+             add rule inet wall in {rule} tcp flags syn / syn,ack drop"
+        );
+        let mut nft = Command::new("ip");
+        nft.args(["netns", "exec", &network.name(0), "/usr/sbin/nft", &rules]);
+        assert!(nft.status().unwrap().success(), "{rules}");
+    };
+    firewall(&format!("ip daddr {} tcp dport != {http}", third.ip()));
+    start_as_one(&mut nodes[..2]);
+    let status = nodes[0].ok(&["discovery", "status"]);
+    let names_it = |line: &str| line.contains(&third.to_string()) && line.contains("no answer");
+    assert!(status.lines().any(names_it), "{status}");
+    firewall(&format!("tcp dport != {{ {http}, {} }}", third.port()));
+    nodes[2].spawn();
+    are_one(&nodes);
 }
