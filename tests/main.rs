@@ -27,4 +27,5 @@ mod released;
 mod stock;
 mod story;
 mod tidy;
+mod tls;
 mod unit_file;

@@ -9,6 +9,7 @@ mod containers;
 mod discovery;
 mod mqtt;
 mod peers;
+mod tls;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -78,6 +79,10 @@ pub enum ConfigError {
 pub struct Config {
     /// Settings of the node.
     pub serve: ServeSettings,
+    /// TCP address for HTTPS clients, if there is one.
+    pub https: Option<SocketAddr>,
+    /// The certificates of all listeners; `None` if no listener speaks TLS.
+    pub tls: Option<crate::doors::Tls>,
     /// Maximum number of simultaneous HTTP connections.
     pub http_connections_max: usize,
     /// The filter for log messages, in the syntax of `tracing_subscriber::EnvFilter`.
@@ -280,11 +285,12 @@ impl Source {
         let region = self.read("region", |text| {
             Region::from_name(text).map(|region| region.name.to_owned()).map_err(|e| e.to_string())
         })?;
+        let tls = self.tls()?;
         let serve = ServeSettings {
             data: PathBuf::from(self.text("data")),
             gateways: shifted("listen.gateways")?,
             mqtt: one("listen.mqtt")?,
-            mqtt_options: self.mqtt_options(offset)?,
+            mqtt_options: self.mqtt_options(offset, tls.as_ref())?,
             http: one("listen.http")?,
             connections_max: self.read("mqtt.connections_max", number)?,
             region,
@@ -319,6 +325,8 @@ impl Source {
         };
         Ok(Config {
             serve,
+            https: self.listener("listen.https", offset)?,
+            tls,
             http_connections_max: self.read("http.connections_max", number)?,
             log_level: self.text("log.level").to_owned(),
             remarks: self.remarks(),

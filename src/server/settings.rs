@@ -2,7 +2,7 @@
 //! their values.
 
 /// All settings: the name of each, its default, and its description in `tern serve --help`.
-pub const NAMES: [(&str, &str, &str); 76] = [
+pub const NAMES: [(&str, &str, &str); 77] = [
     ("data", "./tern-data", "data folder"),
     ("region", "", "region of the devices, EU868 or US915; required"),
     ("channels", "", "uplink channels of a fixed channel plan (US915), like 8-15+65"),
@@ -14,6 +14,7 @@ pub const NAMES: [(&str, &str, &str); 76] = [
     ("listen.mqtt_ws", "", "address for MQTT over WebSocket, like 0.0.0.0:8083"),
     ("listen.mqtt_wss", "", "address for MQTT over WebSocket with TLS, like 0.0.0.0:8084"),
     ("listen.http", "0.0.0.0:8080", "TCP address for HTTP clients"),
+    ("listen.https", "", "address for HTTPS clients, like 0.0.0.0:8443"),
     (
         "uplink.deduplication",
         "200ms",

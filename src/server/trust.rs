@@ -142,6 +142,7 @@ pub(crate) fn date(time: UnixTime) -> String {
 /// Says why a connection to a TLS server has failed, and what to do about it. An error that does
 /// not come from TLS keeps its own text. With TLS 1.3, a server refuses a client certificate after
 /// the handshake, so the first read can give such an error, too.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other errors of rustls share one advice")]
 pub(crate) fn explain(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return match error.kind() == io::ErrorKind::UnexpectedEof {
@@ -166,12 +167,13 @@ pub(crate) fn explain(error: &io::Error) -> String {
             "the server refuses the client certificate, or misses one: it must be valid, and come \
              from an authority that the server trusts"
         }
-        _other => "the TLS handshake has failed: see the server's log",
+        _ => "the TLS handshake has failed: see the server's log",
     };
     format!("{advice} ({tls})")
 }
 
 /// Explains why the certificate of a server is refused.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other errors of rustls share one advice")]
 fn distrust(why: &CertificateError) -> String {
     let unknown = "the server's certificate comes from no authority that is trusted here: name \
                    the CA file of its authority, or the certificate itself if it is self-signed. A \

@@ -1,10 +1,11 @@
 //! Sends the HTTP requests of the command line to a server. The connection uses the Unix socket in
-//! the server's data folder, or TCP.
+//! the server's data folder, or TCP with or without TLS.
 //!
 //! Each request opens a new connection. The HTTP client is `hyper`, because small blocking clients
 //! do not support Unix sockets.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full};
@@ -13,11 +14,14 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
+use tokio_rustls::rustls::ClientConfig;
 
 use super::Common;
 use super::login::Saved;
+use super::remote::Remote;
+use crate::trust;
 
 /// File name of the server's Unix socket in its data folder.
 pub(crate) const SOCKET: &str = "tern.sock";
@@ -44,6 +48,14 @@ pub(crate) enum CliError {
         /// The address or socket at which no server answers.
         place: String,
         /// The reason why the server does not answer.
+        why: String,
+    },
+    /// TLS has failed, for example because the command does not trust the server.
+    #[error("{place}: {why}")]
+    Tls {
+        /// URL of the server.
+        place: String,
+        /// What has failed, and what to do.
         why: String,
     },
     /// No server uses this data folder.
@@ -84,8 +96,9 @@ pub(crate) enum CliError {
 pub(crate) enum Place {
     /// Path of the Unix socket in the server's data folder.
     Socket(PathBuf),
-    /// A TCP address in the form `host:port`, and the token of the user's login if there is one.
-    Tcp { address: String, token: Option<String> },
+    /// A server on the network, the token of the user's login, and the PEM file with the
+    /// authorities to trust instead of the system's.
+    Tcp { remote: Remote, token: Option<String>, ca_file: Option<String> },
 }
 
 impl Place {
@@ -93,13 +106,17 @@ impl Place {
     /// and sockets.
     pub(super) fn find(common: &Common) -> Result<Self, CliError> {
         if let Some(url) = &common.url {
-            let address = address_of(url)?;
-            let token = std::env::var("TERN_TOKEN").ok();
-            // Compare only host and port, because two URLs can name the same server differently.
-            let same = |saved: &Saved| address_of(&saved.url).is_ok_and(|other| other == address);
-            let saved = || Saved::load().filter(same).map(|saved| saved.token);
-            let token = token.or_else(saved);
-            return Ok(Self::Tcp { address, token });
+            let remote = Remote::parse(url)?;
+            // The scheme counts, too: the token of a login over HTTPS never travels without TLS.
+            let same = |saved: &Saved| Remote::parse(&saved.url).is_ok_and(|other| other == remote);
+            let (token, ca_file) =
+                Saved::load().filter(same).map(|saved| (saved.token, saved.ca_file)).unzip();
+            let token = std::env::var("TERN_TOKEN").ok().or(token);
+            return Ok(Self::Tcp {
+                remote,
+                token,
+                ca_file: common.ca_file().or(ca_file.flatten()),
+            });
         }
         if let Some(data) = &common.data {
             return Ok(Self::Socket(data.join(SOCKET)));
@@ -113,7 +130,7 @@ impl Place {
             looked.push(socket.display().to_string());
         }
         if let Some(saved) = Saved::load() {
-            return Ok(Self::Tcp { address: address_of(&saved.url)?, token: Some(saved.token) });
+            return saved.place(common);
         }
         Err(CliError::NoServer { looked: looked.join(", ") })
     }
@@ -121,7 +138,7 @@ impl Place {
     fn name(&self) -> String {
         match self {
             Self::Socket(path) => path.display().to_string(),
-            Self::Tcp { address, .. } => format!("http://{address}"),
+            Self::Tcp { remote, .. } => remote.to_string(),
         }
     }
 
@@ -129,11 +146,15 @@ impl Place {
     pub(super) fn host(&self) -> String {
         match self {
             Self::Socket(_) => "localhost".to_owned(),
-            Self::Tcp { address, .. } => {
-                let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
-                host.trim_matches(['[', ']']).to_owned()
-            }
+            Self::Tcp { remote, .. } => remote.host().to_owned(),
         }
+    }
+}
+
+impl Common {
+    /// Returns the CA file that the user names. An empty variable names none.
+    pub(super) fn ca_file(&self) -> Option<String> {
+        self.ca_file.clone().filter(|file| !file.is_empty())
     }
 }
 
@@ -145,25 +166,15 @@ fn usual_folders() -> Vec<PathBuf> {
     folders
 }
 
-/// Returns the part `host:port` of a URL.
-pub(super) fn address_of(url: &str) -> Result<String, CliError> {
-    let wrong = |why: &str| CliError::Usage(format!("{url}: {why}, like http://10.0.0.5:8080"));
-    if url.starts_with("https://") {
-        return Err(wrong("this command supports only http (use a tunnel for TLS)"));
-    }
-    let rest = url.strip_prefix("http://").unwrap_or(url).trim_end_matches('/');
-    if rest.is_empty() || rest.contains(['/', '@', '?', ' ']) {
-        return Err(wrong("this is no address of a server"));
-    }
-    let has_port = rest.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    Ok(if has_port { rest.to_owned() } else { format!("{rest}:8080") })
-}
-
 /// An HTTP client for one server.
 #[derive(Debug)]
 pub(crate) struct Client {
     place: Place,
     runtime: Runtime,
+    /// The settings of TLS, if the server speaks HTTPS.
+    tls: Option<Arc<ClientConfig>>,
+    /// Time limit for the server to begin its answer, and again to end it.
+    patience: Duration,
 }
 
 impl Client {
@@ -171,7 +182,19 @@ impl Client {
     pub(crate) fn new(place: Place) -> Result<Self, CliError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| CliError::Serve(error.to_string()))?;
-        Ok(Self { place, runtime })
+        let tls = match &place {
+            Place::Tcp { remote, ca_file, .. } if remote.is_https => {
+                let config = trust::client_config(ca_file.as_deref(), None);
+                Some(config.map_err(|why| distrusted(remote, ca_file.as_deref(), why))?)
+            }
+            Place::Tcp { .. } | Place::Socket(_) => None,
+        };
+        Ok(Self { place, runtime, tls, patience: CALL_TIME_MAX })
+    }
+
+    /// Sets another time limit for the server's answers.
+    pub(crate) fn within(self, patience: Duration) -> Self {
+        Self { patience, ..self }
     }
 
     /// Returns the address or socket of the server.
@@ -205,7 +228,7 @@ impl Client {
             let status = response.status();
             let is_stale = response.headers().contains_key(crate::http::STALE);
             let bytes = response.into_body().collect();
-            let bytes = tokio::time::timeout(CALL_TIME_MAX, bytes).await;
+            let bytes = tokio::time::timeout(self.patience, bytes).await;
             let bytes = bytes.map_err(|_| self.silent("the answer stopped"))?;
             let bytes = bytes.map_err(|error| self.silent(&error.to_string()))?.to_bytes();
             if status.is_success() {
@@ -283,7 +306,11 @@ impl Client {
         body: Option<&Value>,
     ) -> Result<Response<Incoming>, CliError> {
         let bytes = body.map_or_else(Bytes::new, |body| Bytes::from(body.to_string()));
-        let mut request = Request::builder().method(method).uri(path).header("host", "tern");
+        let host = match &self.place {
+            Place::Socket(_) => "tern".to_owned(),
+            Place::Tcp { remote, .. } => remote.authority(),
+        };
+        let mut request = Request::builder().method(method).uri(path).header("host", host);
         if body.is_some() {
             request = request.header("content-type", "application/json");
         }
@@ -298,15 +325,24 @@ impl Client {
                     let stream = UnixStream::connect(path).await;
                     exchange(stream.map_err(|error| self.unreachable(path, &error))?, request).await
                 }
-                Place::Tcp { address, .. } => {
-                    let stream = TcpStream::connect(address).await;
+                Place::Tcp { remote, ca_file, .. } => {
+                    let stream = remote.connect().await;
                     let stream = stream.map_err(|error| self.silent(&error.to_string()))?;
-                    exchange(stream, request).await
+                    match &self.tls {
+                        Some(config) => {
+                            let failed = |error| {
+                                distrusted(remote, ca_file.as_deref(), trust::explain(&error))
+                            };
+                            exchange(remote.secure(stream, config).await.map_err(failed)?, request)
+                                .await
+                        }
+                        None => exchange(stream, request).await,
+                    }
                 }
             }
             .map_err(|error| self.silent(&error.to_string()))
         };
-        let in_time = tokio::time::timeout(CALL_TIME_MAX, sent).await;
+        let in_time = tokio::time::timeout(self.patience, sent).await;
         in_time.unwrap_or_else(|_| Err(self.silent("it does not answer")))
     }
 
@@ -330,9 +366,14 @@ impl Client {
     /// text says how.
     fn refused(&self, status: StatusCode, bytes: &[u8]) -> CliError {
         let body: Value = serde_json::from_slice(bytes).unwrap_or_else(|_| json!({}));
-        let mut message = body["message"].as_str().unwrap_or("the server refused").to_owned();
+        // An answer without a message comes from another program, such as a reverse proxy.
+        let foreign = || {
+            let hint = if status.is_redirection() { ": does it need https://?" } else { "" };
+            format!("{} answers {status}{hint}", self.place.name())
+        };
+        let mut message = body["message"].as_str().map_or_else(foreign, str::to_owned);
         let is_login = message.starts_with("wrong");
-        if let Place::Tcp { address, token } = &self.place
+        if let Place::Tcp { remote, token, .. } = &self.place
             && status == StatusCode::UNAUTHORIZED
         {
             message = match token {
@@ -346,12 +387,24 @@ impl Client {
                      another (tern api-key add NAME)"
                         .to_owned()
                 }
-                Some(_) => format!("the login has ended: tern login http://{address}"),
-                None => format!("log in first: tern login http://{address}"),
+                Some(_) => format!("the login has ended: tern login {remote}"),
+                None => format!("log in first: tern login {remote}"),
             };
         }
         CliError::Refused { status: status.as_u16(), message }
     }
+}
+
+/// Makes the error for a failure of TLS. If the text is about authorities, it also says which ones
+/// were trusted, and how to name others.
+fn distrusted(remote: &Remote, ca_file: Option<&str>, mut why: String) -> CliError {
+    if why.contains("CA file") || ca_file.is_some_and(|file| why.starts_with(file)) {
+        let trusted = ca_file.unwrap_or("the system's authorities");
+        why.push_str(&format!(
+            " (trusted now: {trusted}; change it with --ca-file FILE or TERN_CA_FILE)"
+        ));
+    }
+    CliError::Tls { place: remote.to_string(), why }
 }
 
 async fn exchange<S>(
@@ -403,21 +456,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_paths_and_queries_are_taken_apart_and_put_together() {
-        for (url, address) in [
-            ("http://10.0.0.5:8080", "10.0.0.5:8080"),
-            ("10.0.0.5", "10.0.0.5:8080"),
-            ("http://[::1]:9000/", "[::1]:9000"),
-        ] {
-            assert_eq!(address_of(url).unwrap(), address);
-        }
-        for url in ["https://x", "http://", "http://a/b", "http://u@h"] {
-            assert!(address_of(url).is_err(), "{url}");
-        }
+    fn paths_and_queries_are_escaped() {
         assert_eq!(part("room 5/ä"), "room%205%2F%C3%A4");
         let pairs = [("a", Some("1".to_owned())), ("b", None), ("c", Some("x y".to_owned()))];
         assert_eq!(query(&pairs), "?a=1&c=x%20y");
-        let place = Place::Tcp { address: "[::1]:9000".into(), token: None };
-        assert_eq!(place.host(), "::1");
     }
 }

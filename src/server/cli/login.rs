@@ -12,13 +12,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Common;
-use super::client::{CliError, Client, Place, address_of};
+use super::client::{CliError, Client, Place};
 use super::print::Out;
+use super::remote::Remote;
 
 /// Arguments of `tern login`.
 #[derive(Debug, clap::Args)]
 pub(super) struct LoginArgs {
-    /// Address of the server, like http://10.0.0.5:8080
+    /// Address of the server, like http://10.0.0.5:8080 or https://lora.example.org
     url: String,
     /// Login name.
     #[arg(long, default_value = "admin")]
@@ -35,6 +36,9 @@ pub(super) struct Saved {
     pub(super) url: String,
     /// The token that identifies the user in later requests.
     pub(super) token: String,
+    /// Absolute path of the PEM file with the authorities that this login trusts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) ca_file: Option<String>,
 }
 
 impl Saved {
@@ -47,6 +51,16 @@ impl Saved {
     /// Loads the last login, if there is a readable one.
     pub(super) fn load() -> Option<Self> {
         serde_json::from_slice(&fs::read(Self::path()?).ok()?).ok()
+    }
+
+    /// Returns the server of this login. A CA file on the command line replaces the stored one.
+    pub(super) fn place(&self, common: &Common) -> Result<Place, CliError> {
+        let ca_file = common.ca_file().or_else(|| self.ca_file.clone());
+        Ok(Place::Tcp {
+            remote: Remote::parse(&self.url)?,
+            token: Some(self.token.clone()),
+            ca_file,
+        })
     }
 
     fn store(&self) -> Result<PathBuf, CliError> {
@@ -70,13 +84,22 @@ impl Saved {
 
 /// Logs in to a server, and stores the token of the login.
 pub(super) fn login(args: &LoginArgs, common: &Common, out: &Out) -> Result<(), CliError> {
-    let address = address_of(&args.url)?;
-    let client = Client::new(Place::Tcp { address, token: None })?;
+    let remote = Remote::parse(&args.url)?;
+    // A new login to the same server keeps the CA file of the last one.
+    let same = |saved: &Saved| Remote::parse(&saved.url).is_ok_and(|other| other == remote);
+    let ca_file = common.ca_file().or_else(|| Saved::load().filter(same)?.ca_file);
+    // Later commands may run in another folder.
+    let ca_file = ca_file
+        .filter(|_| remote.is_https)
+        .map(|file| std::path::absolute(&file).map_or(file, |path| path.display().to_string()));
+    let client = Client::new(Place::Tcp { remote, token: None, ca_file: ca_file.clone() })?;
     let password = password(args)?;
     let body = json!({"email": args.email, "password": password});
     let answer = client.post("/api/internal/login", &body)?;
-    let token = answer["jwt"].as_str().unwrap_or_default().to_owned();
-    let path = Saved { url: args.url.clone(), token }.store()?;
+    let Some(token) = answer["jwt"].as_str().map(str::to_owned) else {
+        return Err(CliError::Usage(format!("{} answers, but not as Tern does", args.url)));
+    };
+    let path = Saved { url: args.url.clone(), token, ca_file }.store()?;
     let until = answer["expiresAt"].as_str().unwrap_or("the server restarts");
     let text = format!(
         "logged in to {} as {} until {until} (kept in {})",
@@ -142,14 +165,16 @@ pub(super) fn read_line(prompt: Option<&str>) -> Result<String, CliError> {
 }
 
 /// Logs out, and deletes the stored token.
-pub(super) fn logout(out: &Out) -> Result<(), CliError> {
+pub(super) fn logout(common: &Common, out: &Out) -> Result<(), CliError> {
     let Some(saved) = Saved::load() else {
         return out.done("you are not logged in", &json!({}));
     };
-    let place = Place::Tcp { address: address_of(&saved.url)?, token: Some(saved.token) };
     // Delete the token on this computer even if the server cannot be reached. On the server, the
     // token expires within a day.
-    let told = Client::new(place)?.post("/api/v1/logout", &json!({}));
+    let told = saved
+        .place(common)
+        .and_then(Client::new)
+        .and_then(|client| client.post("/api/v1/logout", &json!({})));
     if let Some(path) = Saved::path() {
         let error =
             |error: io::Error| CliError::File { path: path.clone(), why: error.to_string() };
@@ -186,7 +211,7 @@ mod tests {
         let note = local_first(&Place::Socket("tern-data/tern.sock".into()), url).unwrap();
         assert!(note.contains("tern-data/tern.sock"), "{note}");
         assert!(note.contains("--url http://10.0.0.5:8080"), "{note}");
-        let remote = Place::Tcp { address: "10.0.0.5:8080".to_owned(), token: None };
+        let remote = Place::Tcp { remote: Remote::parse(url).unwrap(), token: None, ca_file: None };
         assert_eq!(local_first(&remote, url), None);
     }
 }

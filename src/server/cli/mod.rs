@@ -16,6 +16,7 @@ mod mqtt;
 mod netsplit;
 mod network;
 mod print;
+mod remote;
 mod serve;
 mod teach;
 mod width;
@@ -75,6 +76,9 @@ pub(crate) struct Common {
     /// Remote server, like http://10.0.0.5:8080
     #[arg(long, global = true, env = "TERN_URL", hide_env_values = true, value_name = "URL")]
     url: Option<String>,
+    /// PEM file with the authority to trust for https.
+    #[arg(long, global = true, env = "TERN_CA_FILE", hide_env_values = true, value_name = "FILE")]
+    ca_file: Option<String>,
     /// Print JSON for programs instead of tables.
     #[arg(long, global = true, env = "TERN_JSON", hide_env_values = true,
           value_parser = FalseyValueParser::new())]
@@ -191,7 +195,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
         Command::Frame(command) => return frames::run(command, &out),
         Command::Version => return login::version(&common, &out),
         Command::Login(args) => return login::login(&args, &common, &out).map(|()| ok()),
-        Command::Logout => return login::logout(&out).map(|()| ok()),
+        Command::Logout => return login::logout(&common, &out).map(|()| ok()),
         Command::Restore(args) => return backup::restore(&args, &common, &out).map(|()| ok()),
         Command::Backup(backup::BackupArgs { command: Some(command), .. }) => {
             return backup::verify(&command, &out).map(|()| ok());

@@ -43,7 +43,7 @@ pub(super) struct ServeArgs {
     /// Number added to every port, to run several nodes on one machine.
     #[arg(long, value_name = "N")]
     port_offset: Option<u16>,
-    /// One of the settings listed below; can be given more than once.
+    /// One of the settings of a node; can be given more than once.
     #[arg(long = "set", value_name = "NAME=VALUE")]
     set: Vec<String>,
     /// Stop when the standard input ends, so that the node ends with the process that started it.
@@ -53,7 +53,7 @@ pub(super) struct ServeArgs {
 
 impl ServeArgs {
     /// Reads the settings from the file, the environment and the command line.
-    fn config(&self, data: Option<&Path>) -> Result<Config, CliError> {
+    pub(super) fn source(&self, data: Option<&Path>) -> Result<Source, CliError> {
         let usage = |error: crate::config::ConfigError| CliError::Usage(error.to_string());
         let mut source = Source::defaults();
         let usual = || USUAL_FILES.iter().map(PathBuf::from).find(|file| file.exists());
@@ -84,13 +84,13 @@ impl ServeArgs {
                 source.add(place, name, value).map_err(usage)?;
             }
         }
-        source.finish().map_err(usage)
+        Ok(source)
     }
 }
 
 /// Runs a node until it receives a signal to stop or cannot continue.
 pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, CliError> {
-    let config = args.config(data)?;
+    let config = args.source(data)?.finish().map_err(|error| CliError::Usage(error.to_string()))?;
     start_logging(&config.log_level)?;
     config.remarks.iter().for_each(|remark| tracing::info!("{remark}"));
     raise_file_limit();
@@ -141,15 +141,22 @@ fn start_logging(level: &str) -> Result<(), CliError> {
 async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliError> {
     // Open the storage first, because that fails if another process uses the folder.
     let prepared = run::prepare(&config.serve).map_err(|error| explained(&error, config))?;
+    if let Some(tls) = &config.tls {
+        tls.watch().map_err(|error| CliError::Serve(format!("no thread for TLS: {error}")))?;
+    }
     let life = Life::new(config.serve.clone());
     let node = life.node();
     let settings = HttpSettings {
         listen: vec![config.serve.http],
+        https: config.https.zip(config.tls.clone()),
         socket: Some(prepared.folder().path().join(SOCKET)),
         connections_max: config.http_connections_max,
         ..HttpSettings::default()
     };
     let http = HttpServer::start(node.clone(), settings).await.map_err(|error| match &error {
+        HttpError::Bind { address, .. } if config.https == Some(*address) => {
+            taken("tcp", *address, "listen.https", &error)
+        }
         HttpError::Bind { address, .. } => taken("tcp", *address, "listen.http", &error),
         HttpError::Socket { .. } => CliError::Serve(error.to_string()),
     })?;
@@ -255,6 +262,9 @@ async fn greet(running: &Running, node: &NodeHandle, http: &HttpServer, config: 
         eprintln!("  {:<9} tcp {address}", door.setting.trim_start_matches("listen."));
     }
     eprintln!("  http      tcp {}", join(http.addresses()));
+    if let Some(address) = http.https() {
+        eprintln!("  https     tcp {address}");
+    }
     if let Some(password) = &running.new_password {
         // Print the password only on a terminal, because the log of a service must not contain it.
         if std::io::stderr().is_terminal() {

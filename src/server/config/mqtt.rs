@@ -2,8 +2,8 @@
 
 use node::reading::duration;
 
-use super::{ConfigError, Source, addresses};
-use crate::doors::{self, Door, MqttOptions, Tls, Wrapping};
+use super::{ConfigError, Source};
+use crate::doors::{Door, MqttOptions, Tls, Wrapping};
 
 /// The setting of each further listener, and whether the listener speaks TLS and WebSocket.
 const DOORS: [(&str, bool, bool); 3] = [
@@ -14,16 +14,16 @@ const DOORS: [(&str, bool, bool); 3] = [
 
 impl Source {
     /// * `offset`: the number that is added to each port.
-    pub(super) fn mqtt_options(&self, offset: u16) -> Result<MqttOptions, ConfigError> {
+    /// * `tls`: the certificates, as [`Self::tls`] returns them.
+    pub(super) fn mqtt_options(
+        &self,
+        offset: u16,
+        tls: Option<&Tls>,
+    ) -> Result<MqttOptions, ConfigError> {
         let mut doors = Vec::new();
-        for (setting, tls, websocket) in
-            DOORS.into_iter().filter(|one| !self.text(one.0).is_empty())
-        {
-            let address = self.read(setting, |text| match addresses(text, offset)?[..] {
-                [only] => Ok(only),
-                _ => Err("one address is needed".to_owned()),
-            })?;
-            let tls = tls.then(|| self.tls()).transpose()?;
+        for (setting, has_tls, websocket) in DOORS {
+            let Some(address) = self.listener(setting, offset)? else { continue };
+            let tls = has_tls.then(|| tls.expect("a listener with TLS has its files").clone());
             doors.push(Door { setting, address, wrapping: Wrapping { tls, websocket } });
         }
         let open = ["listen.mqtt"].into_iter().chain(doors.iter().map(|door| door.setting));
@@ -49,12 +49,6 @@ impl Source {
             _ => Err(format!("`{text}` is neither full nor ring")),
         })?;
         Ok(MqttOptions { doors, anonymous, keep_alive_max_s, divides_routes })
-    }
-
-    fn tls(&self) -> Result<Tls, ConfigError> {
-        let chain = self.read("tls.certificate", doors::certificates)?;
-        let clients = self.read("mqtt.client_ca", doors::verifier)?;
-        self.read("tls.key", |path| Tls::new(chain, doors::private_key(path)?, clients))
     }
 }
 

@@ -1,9 +1,13 @@
 //! The kinds of listeners for MQTT clients: plain TCP, TLS, WebSocket, and WebSocket over TLS.
+//! The listener for HTTPS uses the same certificates.
 //!
 //! Each handshake runs in a task of its own, so a slow client delays no other. The node sees only
 //! the bytes inside a finished connection. Sources: MQTT 5.0 §6, RFC 6455.
 
 mod connection;
+mod expiry;
+mod pem;
+mod renewal;
 mod tls;
 
 use std::io;
@@ -19,11 +23,15 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 use self::connection::{Io, Layers};
 pub use self::connection::{TcpConnection, TcpReader, TcpWriter};
+pub(crate) use self::expiry::Expiry;
+pub(crate) use self::pem::{certificates, private_key};
 pub use self::tls::Tls;
-pub(crate) use self::tls::{certificates, ciphers, private_key, verifier};
+pub(crate) use self::tls::{
+    BadFile, Failures, NOT_TLS, TlsFiles, begins_with_tls, ciphers, common_name,
+};
 
 /// Time limit for the handshakes of TLS and WebSocket together.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of unfinished handshakes of one listener. Further clients wait.
 const HANDSHAKES_MAX: usize = 1_024;
 /// Maximum size of a WebSocket message in bytes: twice the largest MQTT packet.
@@ -68,29 +76,22 @@ pub struct TcpListenerBound {
     socket: TcpListener,
     wrapping: Wrapping,
     handshakes: JoinSet<(io::Result<TcpConnection>, SocketAddr)>,
-    failures: u64,
+    failures: Failures,
 }
 
 impl TcpListenerBound {
     pub(crate) fn new(socket: TcpListener) -> Self {
-        Self { socket, wrapping: Wrapping::default(), handshakes: JoinSet::new(), failures: 0 }
+        Self {
+            socket,
+            wrapping: Wrapping::default(),
+            handshakes: JoinSet::new(),
+            failures: Failures::default(),
+        }
     }
 
     /// Makes the listener speak TLS or WebSocket.
     pub(crate) fn wrap(&mut self, wrapping: Wrapping) {
-        if wrapping.tls.as_ref().is_some_and(Tls::has_expired) {
-            tracing::warn!("tls.certificate has expired, so clients will refuse it: renew it");
-        }
         self.wrapping = wrapping;
-    }
-
-    /// Logs the first failed handshakes, and later ones ever more rarely.
-    fn note_failure(&mut self, peer: SocketAddr, error: &io::Error) {
-        self.failures += 1;
-        if self.failures <= 16 || self.failures.is_power_of_two() {
-            let count = self.failures;
-            tracing::warn!(%peer, %error, count, "a TLS or WebSocket handshake has failed");
-        }
     }
 }
 
@@ -105,7 +106,7 @@ impl Listener for TcpListenerBound {
                 Some(ended) = self.handshakes.join_next() => {
                     match ended? {
                         (Ok(connection), peer) => return Ok((connection, peer)),
-                        (Err(error), peer) => self.note_failure(peer, &error),
+                        (Err(error), peer) => self.failures.note(peer, &error),
                     }
                     continue;
                 }
@@ -129,7 +130,7 @@ impl Listener for TcpListenerBound {
 impl Wrapping {
     async fn open(self, stream: TcpStream) -> io::Result<TcpConnection> {
         let (stream, certified): (Box<dyn Io>, _) = match &self.tls {
-            Some(tls) => tls.accept(stream).await?,
+            Some(tls) => tls.accept_mqtt(stream).await?,
             None => (Box::new(stream), None),
         };
         if !self.websocket {

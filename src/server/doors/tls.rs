@@ -1,74 +1,71 @@
-//! Reads certificates and keys from PEM files, and is the server's side of TLS 1.2 and 1.3.
+//! The server's side of TLS 1.2 and 1.3, for HTTPS and MQTT. All listeners share one [`Tls`], whose
+//! certificates can be replaced while they run.
 
-use std::io::{self, Read as _};
-use std::sync::Arc;
-use std::time::Duration;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::{RootCertStore, ServerConfig};
+use tokio_rustls::server::TlsStream;
 use x509_cert::der::Decode as _;
 
 use super::connection::Io;
+use super::expiry::Expiry;
+use super::pem::{certificates, private_key};
 
-/// Longest PEM file, in bytes.
-const FILE_BYTES_MAX: u64 = 1 << 20;
-
-/// The server's certificate and key, and the authorities for the certificates of clients.
+/// The paths of the PEM files that the listeners with TLS use.
 #[derive(Clone, Debug)]
-pub struct Tls {
-    config: Arc<ServerConfig>,
-    end: Option<Duration>,
+pub(crate) struct TlsFiles {
+    /// The server's certificate, followed by its chain.
+    pub(crate) certificate: String,
+    pub(crate) key: String,
+    /// The authorities for certificates of MQTT clients; empty if no client is asked for one.
+    pub(crate) client_ca: String,
 }
 
-/// Returns the algorithms of `ring`. They include no post-quantum key exchange (docs/broker.md).
+/// The reason why one of the [`TlsFiles`] cannot be used.
+#[derive(Debug)]
+pub(crate) struct BadFile {
+    /// Name of the setting that contains the path.
+    pub(crate) setting: &'static str,
+    pub(crate) why: String,
+}
+
+/// The server's certificate and key, and the authorities for the certificates of clients. All
+/// clones use the same certificates.
+#[derive(Clone, Debug)]
+pub struct Tls {
+    files: Arc<TlsFiles>,
+    current: Arc<RwLock<Loaded>>,
+}
+
+/// What the files contained when they were last usable.
+#[derive(Clone, Debug)]
+struct Loaded {
+    mqtt: Arc<ServerConfig>,
+    /// Asks for no client certificate, because a browser would show a dialog for it.
+    web: Arc<ServerConfig>,
+    own: CertificateDer<'static>,
+}
+
+/// Returns the algorithms of `ring`. They include no post-quantum key exchange (docs/tls.md).
 #[expect(deprecated, reason = "the other provider adds a large C library to every build")]
 pub(crate) fn ciphers() -> Arc<CryptoProvider> {
     ring::default_provider().into()
 }
 
-fn pem_text(path: &str) -> Result<String, String> {
-    if path.is_empty() {
-        return Err("a listener with TLS needs this PEM file".to_owned());
-    }
-    let mut bytes = Vec::new();
-    let read = std::fs::File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
-    if read.map_err(|error| format!("{path}: {error}"))? as u64 == FILE_BYTES_MAX {
-        return Err(format!("{path} is too long for a PEM file"));
-    }
-    let text = node::reading::text(&bytes).map_err(|_| {
-        format!("{path} is not PEM: `openssl x509 -inform der` converts a binary certificate")
-    })?;
-    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
-}
-
-/// Reads all certificates of a PEM file.
-pub(crate) fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Result<Vec<_>, _> =
-        CertificateDer::pem_slice_iter(pem_text(path)?.as_bytes()).collect();
-    let all = all.ok().filter(|all| !all.is_empty());
-    all.ok_or_else(|| {
-        format!("{path} has no whole block that begins with -----BEGIN CERTIFICATE-----")
-    })
-}
-
-/// Reads the first private key of a PEM file.
-pub(crate) fn private_key(path: &str) -> Result<PrivateKeyDer<'static>, String> {
-    PrivateKeyDer::from_pem_slice(pem_text(path)?.as_bytes()).map_err(|_| {
-        format!("{path} has no private key in PEM form without a passphrase: see `openssl pkey`")
-    })
-}
-
 /// Returns the check for certificates of clients. A client without a certificate passes it.
 ///
 /// * `path`: PEM file with the authorities; empty if no client is asked for a certificate.
-pub(crate) fn verifier(path: &str) -> Result<Arc<dyn ClientCertVerifier>, String> {
+fn verifier(path: &str) -> Result<Arc<dyn ClientCertVerifier>, String> {
     if path.is_empty() {
         return Ok(WebPkiClientVerifier::no_client_auth());
     }
@@ -81,50 +78,111 @@ pub(crate) fn verifier(path: &str) -> Result<Arc<dyn ClientCertVerifier>, String
     builder.build().map_err(|error| format!("{path}: {error}"))
 }
 
-impl Tls {
-    /// Errors: the key does not belong to the first certificate, or one of them is not supported.
-    pub(crate) fn new(
-        chain: Vec<CertificateDer<'static>>,
-        key: PrivateKeyDer<'static>,
-        clients: Arc<dyn ClientCertVerifier>,
-    ) -> Result<Self, String> {
-        let builder = ServerConfig::builder_with_provider(ciphers());
-        let builder = builder.with_safe_default_protocol_versions().map_err(|e| e.to_string())?;
-        let builder = builder.with_client_cert_verifier(clients);
-        let end = chain.first().and_then(end_of);
-        let config = builder.with_single_cert(chain, key);
-        config.map(|config| Self { config: Arc::new(config), end }).map_err(|error| {
-            format!(
+impl TlsFiles {
+    fn load(&self) -> Result<Loaded, BadFile> {
+        let bad = |setting| move |why| BadFile { setting, why };
+        let chain = certificates(&self.certificate).map_err(bad("tls.certificate"))?;
+        let clients = verifier(&self.client_ca).map_err(bad("mqtt.client_ca"))?;
+        let key = private_key(&self.key).map_err(bad("tls.key"))?;
+        let config = |clients| {
+            let builder = ServerConfig::builder_with_provider(ciphers());
+            let builder = builder.with_safe_default_protocol_versions()?;
+            builder
+                .with_client_cert_verifier(clients)
+                .with_single_cert(chain.clone(), key.clone_key())
+        };
+        let misfit = |error| {
+            bad("tls.key")(format!(
                 "the first certificate in tls.certificate must be X.509 version 3 and belong to \
                  this key ({error})"
-            )
-        })
+            ))
+        };
+        let mqtt = config(clients).map_err(misfit)?;
+        let web = config(WebPkiClientVerifier::no_client_auth()).map_err(misfit)?;
+        Ok(Loaded { mqtt: mqtt.into(), web: web.into(), own: chain[0].clone() })
+    }
+}
+
+impl Tls {
+    /// Errors: a file cannot be read, or the key does not belong to the first certificate.
+    pub(crate) fn new(files: TlsFiles) -> Result<Self, BadFile> {
+        let current = Arc::new(RwLock::new(files.load()?));
+        Ok(Self { files: Arc::new(files), current })
     }
 
-    /// Whether the server's certificate has expired.
-    pub(super) fn has_expired(&self) -> bool {
-        self.end.is_some_and(|end| end.as_secs() <= UnixTime::now().as_secs())
+    /// Returns the paths of the files.
+    pub(crate) fn files(&self) -> &TlsFiles {
+        &self.files
+    }
+
+    /// Reads the files anew, for later handshakes. No earlier TLS session can be resumed then, so a
+    /// client of a removed authority is refused. After an error nothing has changed.
+    pub(super) fn reload(&self) -> Result<(), BadFile> {
+        let loaded = self.files.load()?;
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = loaded;
+        Ok(())
+    }
+
+    fn current(&self) -> Loaded {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns how near the server's certificate is to its end; `None` if it cannot be read.
+    pub(super) fn expiry(&self) -> Option<Expiry> {
+        Expiry::of(&self.current().own)
     }
 
     /// Returns the encrypted stream, and the common name in the client's verified certificate.
-    pub(super) async fn accept(
+    pub(super) async fn accept_mqtt(
         &self,
         stream: TcpStream,
     ) -> io::Result<(Box<dyn Io>, Option<String>)> {
-        let stream = TlsAcceptor::from(Arc::clone(&self.config)).accept(stream).await?;
+        if !begins_with_tls(&stream).await? {
+            return Err(io::Error::other(NOT_TLS));
+        }
+        let stream = TlsAcceptor::from(self.current().mqtt).accept(stream).await?;
         let own = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let name = own.and_then(common_name);
         Ok((Box::new(stream), name))
     }
+
+    /// Returns the encrypted stream of an HTTPS client.
+    pub(crate) async fn accept_web(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        TlsAcceptor::from(self.current().web).accept(stream).await
+    }
 }
 
-/// Returns when a certificate expires, counted from 1970.
-fn end_of(certificate: &CertificateDer<'_>) -> Option<Duration> {
-    let certificate = x509_cert::Certificate::from_der(certificate).ok()?;
-    Some(certificate.tbs_certificate().validity().not_after.to_unix_duration())
+/// The reason in the log for a client that does not begin with a handshake.
+pub(crate) const NOT_TLS: &str = "the client speaks without TLS to a port with TLS";
+
+/// Waits for a client's first byte, and returns whether it is the type of a TLS handshake record
+/// (RFC 8446 §5.1). The byte stays in the stream.
+///
+/// * Errors: `UnexpectedEof` if the client has closed the connection without a byte.
+pub(crate) async fn begins_with_tls(stream: &TcpStream) -> io::Result<bool> {
+    let mut first = [0];
+    match stream.peek(&mut first).await? {
+        0 => Err(io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok(first == [22]),
+    }
 }
 
-fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
+/// Counts the failed handshakes of one listener.
+#[derive(Debug, Default)]
+pub(crate) struct Failures(AtomicU64);
+
+impl Failures {
+    /// Logs the first failed handshakes, and later ones ever more rarely.
+    pub(crate) fn note(&self, peer: SocketAddr, error: &dyn std::fmt::Display) {
+        let count = self.0.fetch_add(1, Ordering::Relaxed) + 1;
+        if count <= 16 || count.is_power_of_two() {
+            tracing::warn!(%peer, %error, count, "a TLS or WebSocket handshake has failed");
+        }
+    }
+}
+
+/// Returns the common name (CN) of a certificate's subject.
+pub(crate) fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let certificate = x509_cert::Certificate::from_der(certificate).ok()?;
     Some(certificate.tbs_certificate().subject().common_name().ok()??.value().into_owned())
 }

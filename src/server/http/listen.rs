@@ -1,8 +1,8 @@
-//! Runs the listeners of the web layer. Remote clients use TCP, and the operator on the same
-//! machine uses a Unix socket in the data folder (mode 0600).
+//! Runs the listeners of the web layer. Remote clients use TCP, with or without TLS, and the
+//! operator on the same machine uses a Unix socket in the data folder (mode 0600).
 //!
 //! The number of connections is limited. The headers and bodies of requests are limited in size and
-//! in time.
+//! in time. A connection in its TLS handshake counts as idle, so it gives way to a new one.
 
 use std::convert::Infallible;
 use std::io;
@@ -19,13 +19,15 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::sync::watch;
+use tokio_rustls::server::TlsStream;
 use tower_service::Service;
 
 use super::answer::plain_error;
 use super::places::{Answer, Coming, Place, Places};
 use super::serve::{App, Origin, router};
+use crate::doors::{Failures, HANDSHAKE_MAX, NOT_TLS, Tls, begins_with_tls};
 use crate::handle::NodeHandle;
 
 /// Pause after an error while accepting a connection. The usual reason is that the process has
@@ -37,6 +39,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub struct HttpSettings {
     /// TCP addresses at which the web layer listens.
     pub listen: Vec<SocketAddr>,
+    /// TCP address at which the web layer listens with TLS, and the certificates.
+    pub https: Option<(SocketAddr, Tls)>,
     /// Path of the operator's Unix socket, which each start creates with mode 0600.
     pub socket: Option<PathBuf>,
     /// Maximum number of simultaneous TCP connections. For each further connection, the server
@@ -55,6 +59,7 @@ impl Default for HttpSettings {
     fn default() -> Self {
         Self {
             listen: Vec::new(),
+            https: None,
             socket: None,
             connections_max: 1_024,
             head_bytes_max: 32 * 1024,
@@ -98,6 +103,7 @@ struct Web {
 #[derive(Debug)]
 pub struct HttpServer {
     addresses: Vec<SocketAddr>,
+    https: Option<SocketAddr>,
     socket: Option<PathBuf>,
     _stop: watch::Sender<()>,
 }
@@ -116,31 +122,42 @@ impl HttpServer {
             head_time_max: settings.head_time_max,
         };
         let (stop, stopped) = watch::channel(());
-        let mut addresses = Vec::new();
+        let (mut addresses, mut https) = (Vec::new(), None);
         let places = Places::new(settings.connections_max);
         let mut listeners = Vec::new();
-        for address in &settings.listen {
-            let error = |source| HttpError::Bind { address: *address, source };
+        let plain = settings.listen.into_iter().map(|address| (address, None));
+        for (address, tls) in plain.chain(settings.https.map(|(address, tls)| (address, Some(tls))))
+        {
+            let error = |source| HttpError::Bind { address, source };
             let listener = TcpListener::bind(address).await.map_err(error)?;
-            addresses.push(listener.local_addr().map_err(error)?);
-            listeners.push(listener);
+            let bound = listener.local_addr().map_err(error)?;
+            match tls {
+                Some(_) => https = Some(bound),
+                None => addresses.push(bound),
+            }
+            listeners.push((listener, tls));
         }
         if let Some(path) = &settings.socket {
             let error = |source| HttpError::Socket { path: path.clone(), source };
             let (listener, uid) = bind_socket(path).map_err(error)?;
             tokio::spawn(serve_socket(listener, uid, web.clone(), stopped.clone()));
         }
-        for listener in listeners {
+        for (listener, tls) in listeners {
             let places = Arc::clone(&places);
-            tokio::spawn(serve_tcp(listener, places, web.clone(), stopped.clone()));
+            tokio::spawn(serve_tcp(listener, tls, places, web.clone(), stopped.clone()));
         }
-        Ok(Self { addresses, socket: settings.socket, _stop: stop })
+        Ok(Self { addresses, https, socket: settings.socket, _stop: stop })
     }
 
     /// Returns the TCP addresses at which the web layer listens, with the port numbers that the
     /// system has chosen.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
+    }
+
+    /// Returns the TCP address at which the web layer listens with TLS, if there is one.
+    pub const fn https(&self) -> Option<SocketAddr> {
+        self.https
     }
 }
 
@@ -172,10 +189,12 @@ fn bind_socket(path: &Path) -> io::Result<(UnixListener, u32)> {
 
 async fn serve_tcp(
     listener: TcpListener,
+    tls: Option<Tls>,
     places: Arc<Places>,
     web: Web,
     mut stopped: watch::Receiver<()>,
 ) {
+    let https = tls.map(|tls| Arc::new(Https { tls, failures: Failures::default() }));
     loop {
         let accepted = tokio::select! {
             biased;
@@ -199,10 +218,18 @@ async fn serve_tcp(
         };
         // Ignore an error, because TCP_NODELAY only makes answers faster.
         let _ = stream.set_nodelay(true);
-        let (web, end) = (web.clone(), stopped.clone());
+        let (web, end, https) = (web.clone(), stopped.clone(), https.clone());
         let origin = Origin::Network(peer.ip());
         tokio::spawn(async move {
-            let serving = serve_connection(stream, origin, Some(Arc::new(place)), web, end);
+            let place = Some(Arc::new(place));
+            let serving = async {
+                let Some(https) = https else {
+                    return serve_connection(stream, origin, place, web, end).await;
+                };
+                if let Some(stream) = https.open(stream, peer, &web.app).await {
+                    serve_connection(stream, origin, place, web, end).await;
+                }
+            };
             tokio::select! {
                 biased;
                 () = serving => {}
@@ -211,6 +238,50 @@ async fn serve_tcp(
             }
         });
     }
+}
+
+/// What the connections of the listener with TLS share.
+struct Https {
+    tls: Tls,
+    failures: Failures,
+}
+
+impl Https {
+    /// Carries out the handshake. A failure is counted and logged.
+    async fn open(
+        &self,
+        stream: TcpStream,
+        peer: SocketAddr,
+        app: &App,
+    ) -> Option<TlsStream<TcpStream>> {
+        let opening = async {
+            // Load balancers connect and close without a byte. That is no failure.
+            if begins_with_tls(&stream).await.ok()? {
+                return Some(self.tls.accept_web(stream).await);
+            }
+            refuse_plain(stream).await;
+            Some(Err(io::Error::other(NOT_TLS)))
+        };
+        let opened = tokio::time::timeout(HANDSHAKE_MAX, opening).await;
+        let opened = opened.unwrap_or_else(|late| Some(Err(late.into())))?;
+        let failed = |error: &io::Error| {
+            app.refuse("tls_handshake");
+            self.failures.note(peer, error);
+        };
+        opened.inspect_err(failed).ok()
+    }
+}
+
+/// Answers one request that has come without TLS to the port for HTTPS.
+async fn refuse_plain(stream: TcpStream) {
+    let service = hyper::service::service_fn(|_| async {
+        let text = "this port speaks HTTPS: write https:// instead of http://";
+        Ok::<_, Infallible>(plain_error(StatusCode::BAD_REQUEST, 3, text))
+    });
+    let mut builder = http1::Builder::new();
+    builder.keep_alive(false).max_buf_size(HttpSettings::default().head_bytes_max);
+    // The caller logs the refusal, whether or not the client has got it.
+    let _ = builder.serve_connection(TokioIo::new(stream), service).await;
 }
 
 async fn serve_socket(

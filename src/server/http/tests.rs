@@ -45,6 +45,7 @@ fn done(_: &Operation) -> CallResult {
 
 async fn server(node: NodeHandle, socket: Option<std::path::PathBuf>) -> HttpServer {
     let settings = HttpSettings {
+        https: None,
         listen: vec!["127.0.0.1:0".parse().unwrap()],
         socket,
         connections_max: 4,

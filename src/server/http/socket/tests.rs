@@ -64,6 +64,7 @@ fn node(log: &Arc<Log>) -> NodeHandle {
 
 async fn server(log: &Arc<Log>) -> HttpServer {
     let settings = HttpSettings {
+        https: None,
         listen: vec!["127.0.0.1:0".parse().unwrap()],
         socket: None,
         connections_max: 4,

@@ -1,0 +1,66 @@
+//! Decides whether a certificate is valid now, and whether its renewal is overdue.
+
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+
+use crate::trust::{date, validity};
+
+/// A certificate is near its end for at most this many seconds: 14 days.
+const NEAR_S_MAX: u64 = 14 * 86_400;
+
+/// The state of a certificate, with the time that an operator must know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expiry {
+    /// The certificate is valid only from this time on.
+    Early(UnixTime),
+    Valid(UnixTime),
+    Near(UnixTime),
+    Expired(UnixTime),
+}
+
+impl Expiry {
+    /// Judges a certificate by this machine's clock; `None` if the bytes are no certificate.
+    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+        validity(certificate).map(|(begin, end)| Self::at(UnixTime::now(), begin, end))
+    }
+
+    fn at(now: UnixTime, begin: UnixTime, end: UnixTime) -> Self {
+        // ACME clients renew when a third of the lifetime is left. A short-lived certificate is
+        // thus late only when a sixth is left.
+        let near = NEAR_S_MAX.min(end.as_secs().saturating_sub(begin.as_secs()) / 6);
+        match end.as_secs().checked_sub(now.as_secs()) {
+            None => Self::Expired(end),
+            Some(_) if now < begin => Self::Early(begin),
+            Some(left) if left < near => Self::Near(end),
+            Some(_) => Self::Valid(end),
+        }
+    }
+}
+
+impl std::fmt::Display for Expiry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match *self {
+            Self::Early(begin) => write!(f, "is not valid before {}", date(begin)),
+            Self::Valid(end) => write!(f, "is valid until {}", date(end)),
+            Self::Near(end) => write!(f, "expires soon, on {}", date(end)),
+            Self::Expired(end) => write!(f, "has expired on {}", date(end)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_is_near_in_the_last_two_weeks_or_the_last_sixth() {
+        let hour = |n: u64| UnixTime::since_unix_epoch(std::time::Duration::from_secs(n * 3_600));
+        let (begin, long, short) = (hour(24), hour(24 + 2_400), hour(24 + 144));
+        assert_eq!(Expiry::at(hour(23), begin, long), Expiry::Early(begin));
+        assert_eq!(Expiry::at(hour(2_424 - 336), begin, long), Expiry::Valid(long));
+        assert_eq!(Expiry::at(hour(2_424 - 335), begin, long), Expiry::Near(long));
+        assert_eq!(Expiry::at(hour(168 - 24), begin, short), Expiry::Valid(short));
+        assert_eq!(Expiry::at(hour(168 - 23), begin, short), Expiry::Near(short));
+        assert_eq!(Expiry::at(hour(169), begin, short), Expiry::Expired(short));
+        assert_eq!(Expiry::Expired(begin).to_string(), "has expired on 1970-01-02T00:00:00Z");
+    }
+}

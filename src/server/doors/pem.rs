@@ -1,0 +1,43 @@
+//! Reads certificates and keys from PEM files (RFC 7468), as editors and other systems save them.
+
+use std::io::Read as _;
+
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+/// Longest PEM file, in bytes.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Returns the text of a file without spaces around its lines.
+pub(super) fn pem_text(path: &str) -> Result<String, String> {
+    if path.is_empty() {
+        return Err("a listener with TLS needs this PEM file".to_owned());
+    }
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
+    if read.map_err(|error| format!("{path}: {error}"))? as u64 == FILE_BYTES_MAX {
+        return Err(format!("{path} is too long for a PEM file"));
+    }
+    let text = node::reading::text(&bytes).map_err(|_| {
+        format!("{path} is not PEM: `openssl x509 -inform der` converts a binary certificate")
+    })?;
+    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+}
+
+/// Reads all certificates of a PEM file, at least one.
+pub(crate) fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all: Result<Vec<_>, _> =
+        CertificateDer::pem_slice_iter(pem_text(path)?.as_bytes()).collect();
+    let all = all.ok().filter(|all| !all.is_empty());
+    all.ok_or_else(|| {
+        format!("{path} has no whole block that begins with -----BEGIN CERTIFICATE-----")
+    })
+}
+
+/// Reads the first private key of a PEM file.
+pub(crate) fn private_key(path: &str) -> Result<PrivateKeyDer<'static>, String> {
+    PrivateKeyDer::from_pem_slice(pem_text(path)?.as_bytes()).map_err(|_| {
+        format!("{path} has no private key in PEM form without a passphrase: see `openssl pkey`")
+    })
+}
