@@ -311,7 +311,8 @@ pub fn has_room_to_begin(folder: &Path, reserve: u64) -> Result<(), NoRoom> {
     Err(NoRoom { folder: folder.display().to_string(), free, reserve })
 }
 
-fn amount(bytes: u64) -> String {
+/// Formats a number of bytes for people.
+pub(crate) fn amount(bytes: u64) -> String {
     match bytes {
         0..1_048_576 => format!("{} KiB", bytes >> 10),
         1_048_576..10_737_418_240 => format!("{} MiB", bytes >> 20),
@@ -333,7 +334,7 @@ fn remedy(free: u64) -> String {
 
 /// Returns the number of bytes that an ordinary process can still write on the file system of a
 /// folder.
-fn available(folder: &Path) -> Option<u64> {
+pub(crate) fn available(folder: &Path) -> Option<u64> {
     match rustix::fs::statvfs(folder) {
         Ok(stat) => Some(stat.f_bavail.saturating_mul(stat.f_frsize)),
         Err(error) => {

@@ -8,6 +8,7 @@ pub mod data;
 pub mod demo;
 pub mod discovery;
 pub mod disk;
+mod doctor;
 pub mod doors;
 pub mod field;
 pub mod frame;

@@ -18,42 +18,58 @@ pub(crate) struct Holder {
 /// * `what`: the protocol, `udp` or `tcp`.
 /// * Returns `None` if no process uses the port, or if that process belongs to another user.
 pub(crate) fn holder(what: &str, address: SocketAddr) -> Option<Holder> {
-    let inodes: Vec<u64> = [what.to_owned(), format!("{what}6")]
-        .iter()
-        .filter_map(|table| fs::read_to_string(format!("/proc/net/{table}")).ok())
-        .flat_map(|table| inodes_of(&table, address.port(), what == "tcp"))
-        .collect();
+    let mut bound = bound(what);
+    bound.retain(|(port, _)| *port == address.port());
     let processes = fs::read_dir("/proc").ok()?.flatten();
-    for process in processes {
-        let Some(pid) = process.file_name().to_str().and_then(|name| name.parse::<u32>().ok())
-        else {
-            continue;
-        };
-        let Ok(files) = fs::read_dir(process.path().join("fd")) else { continue };
-        let links = files.flatten().filter_map(|file| fs::read_link(file.path()).ok());
-        let mut sockets = links.filter_map(|link| inode_of_link(&link.to_string_lossy()));
-        if sockets.any(|inode| inodes.contains(&inode)) {
-            let name = fs::read_to_string(process.path().join("comm")).unwrap_or_default();
-            return Some(Holder { pid, name: name.trim().to_owned() });
-        }
-    }
-    None
+    let mut pids = processes.filter_map(|process| process.file_name().to_str()?.parse().ok());
+    let holds = |pid: &u32| {
+        sockets_of(*pid).is_some_and(|own| bound.iter().any(|(_, inode)| own.contains(inode)))
+    };
+    let pid = pids.find(holds)?;
+    let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+    Some(Holder { pid, name: name.trim().to_owned() })
 }
 
-/// Returns the inodes of the sockets that are bound to `port`, from a table in /proc/net.
+/// Returns the ports at which a process listens; `None` if it belongs to another user.
+///
+/// * `what`: the protocol, `udp` or `tcp`.
+pub(crate) fn ports_of(pid: u32, what: &str) -> Option<Vec<u16>> {
+    let own = sockets_of(pid)?;
+    Some(bound(what).into_iter().filter(|one| own.contains(&one.1)).map(|one| one.0).collect())
+}
+
+/// Returns the inodes of a process's sockets; `None` if it belongs to another user.
+fn sockets_of(pid: u32) -> Option<Vec<u64>> {
+    let files = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten();
+    let links: Vec<_> = files.filter_map(|file| fs::read_link(file.path()).ok()).collect();
+    let inodes = links.iter().filter_map(|link| inode_of_link(&link.to_string_lossy()));
+    // Root in a container may list the files of another user, but not follow them.
+    (!links.is_empty()).then(|| inodes.collect())
+}
+
+/// Returns the port and the inode of each socket that waits for clients.
+fn bound(what: &str) -> Vec<(u16, u64)> {
+    [what.to_owned(), format!("{what}6")]
+        .iter()
+        .filter_map(|table| fs::read_to_string(format!("/proc/net/{table}")).ok())
+        .flat_map(|table| rows_of(&table, what == "tcp"))
+        .collect()
+}
+
+/// Returns the port and the inode of each socket in a table of /proc/net.
 ///
 /// * `listening_only`: for TCP, whether to return only sockets that listen (state 0A).
-fn inodes_of(table: &str, port: u16, listening_only: bool) -> Vec<u64> {
-    let mut inodes = Vec::new();
+fn rows_of(table: &str, listening_only: bool) -> Vec<(u16, u64)> {
+    let mut rows = Vec::new();
     for line in table.lines().skip(1) {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let [_, local, _, state, _, _, _, _, _, inode, ..] = fields.as_slice() else { continue };
-        let own = local.rsplit_once(':').and_then(|(_, port)| u16::from_str_radix(port, 16).ok());
-        if own == Some(port) && (!listening_only || *state == "0A") {
-            inodes.extend(inode.parse::<u64>());
+        let port = local.rsplit_once(':').and_then(|(_, port)| u16::from_str_radix(port, 16).ok());
+        if !listening_only || *state == "0A" {
+            rows.extend(port.zip(inode.parse().ok()));
         }
     }
-    inodes
+    rows
 }
 
 fn inode_of_link(link: &str) -> Option<u64> {
@@ -78,8 +94,8 @@ mod tests {
         ]
         .concat();
         let table = table.as_str();
-        assert_eq!(inodes_of(table, 8080, true), [4711]);
-        assert_eq!(inodes_of(table, 8080, false), [4711, 4712]);
+        assert_eq!(rows_of(table, true), [(8080, 4711), (80, 4713)]);
+        assert_eq!(rows_of(table, false), [(8080, 4711), (8080, 4712), (80, 4713)]);
         assert_eq!(inode_of_link("socket:[4711]"), Some(4711));
         assert_eq!(inode_of_link("pipe:[4711]"), None);
     }

@@ -19,7 +19,7 @@ use crate::doors::{Door, TcpConnection, TcpListenerBound};
 
 /// Size of the receive buffer of a socket for gateways, in bytes. The buffer is large enough for
 /// many datagrams that arrive at once.
-const UDP_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+pub(crate) const UDP_BUFFER_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum number of TCP connections that can wait until the server accepts them.
 const BACKLOG: u32 = 1024;
 

@@ -7,6 +7,7 @@ mod cluster;
 mod delete;
 mod device;
 mod discovery;
+mod doctor;
 mod events;
 mod frames;
 mod help;
@@ -93,6 +94,9 @@ enum Command {
     /// Run a node, or several, with simulated gateways and devices over real sockets.
     #[command(after_help = teach::DEMO)]
     Demo(crate::demo::DemoArgs),
+    /// Look for what goes wrong on this machine and between the nodes, and say what to do.
+    #[command(after_help = doctor::HELP)]
+    Doctor(serve::ServeArgs),
     /// Print the version of this program, and of the server if there is one.
     Version,
     /// Show gateways and frames live, with a verdict and what to do about problems.
@@ -192,6 +196,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
     match command {
         Command::Serve(args) => return serve::run(&args, common.data.as_deref()),
         Command::Demo(args) => return serve::demo(args, out.json),
+        Command::Doctor(args) => return doctor::run(&args, &common, &out),
         Command::Frame(command) => return frames::run(command, &out),
         Command::Version => return login::version(&common, &out),
         Command::Login(args) => return login::login(&args, &common, &out).map(|()| ok()),
@@ -244,6 +249,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
         Command::Drain(args) => account::node(account::NodeCommand::Drain(args), &client, &out),
         Command::Serve(_)
         | Command::Demo(_)
+        | Command::Doctor(_)
         | Command::Frame(_)
         | Command::Version
         | Command::Login(_)

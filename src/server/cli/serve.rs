@@ -31,7 +31,7 @@ const EXPLAIN_AFTER: Duration = Duration::from_secs(1);
 /// twice.
 const ONE_SIGNAL: Duration = Duration::from_millis(100);
 
-/// Arguments of `tern serve`.
+/// Arguments of `tern serve` and `tern doctor`.
 #[derive(Clone, Debug, Args)]
 pub(super) struct ServeArgs {
     /// Configuration file.

@@ -1,0 +1,88 @@
+//! Runs `tern doctor`: reads the settings as `tern serve` does, and prints what the checks find.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use serde_json::json;
+
+use super::Common;
+use super::client::{CliError, Place};
+use super::print::{Colour, Out, clean};
+use super::serve::ServeArgs;
+use crate::config::{Config, ConfigError};
+use crate::doctor::{self, Finding, Verdict};
+
+/// The text after the options in `tern doctor --help`.
+pub(super) const HELP: &str = "\
+  tern doctor                        beside a running node
+  tern doctor --config tern.toml     before the first start
+  tern doctor --json                 one JSON object
+Run it on the node's machine, with the options and variables that `tern serve` gets; its help lists
+the settings. It checks file rights, disk space and speed, certificates, limits of the kernel,
+ports, and the names, cookies and clocks of the other nodes. It changes nothing. The exit status is
+1 if a check has failed.";
+
+pub(super) fn run(args: &ServeArgs, common: &Common, out: &Out) -> Result<ExitCode, CliError> {
+    if let Some(url) = &common.url {
+        eprintln!("note: this command examines this machine, not {url}");
+    }
+    let findings = match settings(args, common) {
+        Ok((config, no_region)) => doctor::examine(&config, no_region)
+            .map_err(|error| CliError::Serve(error.to_string()))?,
+        Err(why) => {
+            let advice = "correct this, and run the command again for the other checks";
+            vec![Verdict::Failure.of("settings", why, advice)]
+        }
+    };
+    let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
+    let (failures, warnings) = (count(Verdict::Failure), count(Verdict::Warning));
+    let mut lines: Vec<String> = findings.iter().flat_map(|one| lines(one, out)).collect();
+    lines.push(format!("failures: {failures}, warnings: {warnings}"));
+    let answer = json!({"checks": findings, "failures": failures, "warnings": warnings});
+    // The exit status must tell of a failure even if the reader has closed the pipe.
+    let _ = out.done(&lines.join("\n"), &answer);
+    Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Reads the settings. If they lack only the region, also returns the error about it.
+fn settings(args: &ServeArgs, common: &Common) -> Result<(Config, Option<String>), String> {
+    let mut source = args.source(common.data.as_deref()).map_err(|error| error.to_string())?;
+    let mut no_region = None;
+    let mut config = source.finish();
+    if let Err(error @ ConfigError::NoRegion { .. }) = &config {
+        no_region = Some(error.to_string());
+        let any = lorawan::EU868.name.to_owned();
+        config = source.add("default", "region", any).and_then(|()| source.finish());
+    }
+    let mut config = config.map_err(|error| error.to_string())?;
+    // A service gets its data folder from systemd. Find it as the other commands do.
+    let data = &mut config.serve.data;
+    if data == Path::new("./tern-data")
+        && !data.exists()
+        && let Ok(Place::Socket(socket)) = Place::find(&Common { url: None, ..common.clone() })
+        && let Some(folder) = socket.parent()
+    {
+        folder.clone_into(data);
+    }
+    Ok((config, no_region))
+}
+
+/// Returns the line of a finding, and those of its advice.
+fn lines(finding: &Finding, out: &Out) -> Vec<String> {
+    let (colour, word) = match finding.verdict {
+        Verdict::Ok => (Colour::Green, "ok  "),
+        Verdict::Skipped => (Colour::Dim, "skip"),
+        Verdict::Warning => (Colour::Plain, "warn"),
+        Verdict::Failure => (Colour::Red, "FAIL"),
+    };
+    let mut text = finding.text.lines().map(clean);
+    let first = format!(
+        "{}  {:<11}  {}",
+        out.paint(colour, word),
+        finding.check,
+        text.next().unwrap_or_default()
+    );
+    let advice = finding.advice.iter().flat_map(|advice| advice.lines());
+    let below = text.chain(advice.map(|line| format!("-> {}", clean(line))));
+    [first].into_iter().chain(below.map(|line| format!("{:19}{line}", ""))).collect()
+}
