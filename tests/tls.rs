@@ -186,7 +186,7 @@ fn https_carries_requests_streams_and_websockets() {
     socket.prints(r"\x8a\x04echo");
     let stream = Follower::start(files.command(&format!("{curl}/api/v1/watch/stream -Ni")));
     stream.prints("200 OK");
-    let watch = format!("TERN_TOKEN={token} tern watch --url https://{https} --ca-file ca.pem");
+    let watch = format!("TERN_TOKEN={token} tern watch --url https://{https} --ca ca.pem");
     let watch = Follower::start(files.command(&watch));
 
     // The live view shows the refusal of plain HTTP in both streams.
@@ -240,20 +240,17 @@ fn the_command_line_verifies_the_server_and_remembers_the_authority() {
     let url = format!("https://{https}");
     files.ok(&format!("SSL_CERT_FILE=ca.pem {list} {url}"));
     files.ok(&format!("SSL_CERT_FILE=other.pem TERN_CA_FILE=ca.pem {list} {url}"));
-    let unknown = ["no authority that is trusted", "--ca-file"];
+    let unknown = ["no authority that is trusted", "--ca"];
     files.fails(&format!("SSL_CERT_FILE=other.pem {list} {url}"), &unknown);
-    files.fails(&format!("SSL_CERT_FILE=ca.pem {list} {url} --ca-file other.pem"), &unknown);
+    files.fails(&format!("SSL_CERT_FILE=ca.pem {list} {url} --ca other.pem"), &unknown);
     files.fails(&format!("SSL_CERT_FILE=gone.pem {list} {url}"), &["gone.pem", "SSL_CERT_FILE"]);
-    files.fails(&format!("{list} {url} --ca-file ca.key"), &["ca.key", "BEGIN CERTIFICATE"]);
+    files.fails(&format!("{list} {url} --ca ca.key"), &["ca.key", "BEGIN CERTIFICATE"]);
     let named = url.replace("127.0.0.1", "localhost");
-    files.fails(
-        &format!("{list} {named} --ca-file ca.pem"),
-        &["not for localhost, but for 127.0.0.1"],
-    );
-    files.fails(&format!("{list} https://{} --ca-file ca.pem", tern.http()), &["not speak TLS"]);
+    files.fails(&format!("{list} {named} --ca ca.pem"), &["not for localhost, but for 127.0.0.1"]);
+    files.fails(&format!("{list} https://{} --ca ca.pem", tern.http()), &["not speak TLS"]);
     files.fails(&format!("{list} http://{https}"), &["write https://"]);
 
-    let mut login = files.command(&format!("tern login {url} --ca-file ca.pem --password-stdin"));
+    let mut login = files.command(&format!("tern login {url} --ca ca.pem --password-stdin"));
     login.stdin(std::fs::File::open(tern.data().join("admin.password")).unwrap());
     assert!(Files::ends(login, true).contains("logged in"));
     let mut later = files.command(&format!("tern tenant list --url {url}"));
@@ -269,7 +266,7 @@ fn a_self_signed_certificate_counts_only_with_its_name_and_dates() {
     let (tern, [https, _]) = files.serve("node", "ca.pem");
     let key = tern.json(&["api-key", "add", "test", "--admin"]);
     let token = key["token"].as_str().unwrap();
-    let list = format!("TERN_TOKEN={token} tern tenant list --url https://{https} --ca-file");
+    let list = format!("TERN_TOKEN={token} tern tenant list --url https://{https} --ca");
     files.ok(&format!("{list} node.pem"));
     files.fails(&format!("{list} ca.pem"), &["no authority that is trusted"]);
     let named = list.replace("127.0.0.1", "localhost");
@@ -333,7 +330,7 @@ fn renewed_files_are_taken_without_a_restart_and_broken_ones_are_not() {
     files.ok("cp ca.pem clients.pem");
     let (tern, [https, mqtt]) = files.serve("live/node", "clients.pem");
     logs(&tern, "tls.certificate has expired", 1);
-    let list = format!("tern tenant list --url https://{https} --ca-file ca.pem");
+    let list = format!("tern tenant list --url https://{https} --ca ca.pem");
     files.fails(&list, &["has expired on", "renew it"]);
 
     swap(&files, "first");

@@ -401,7 +401,7 @@ fn distrusted(remote: &Remote, ca_file: Option<&str>, mut why: String) -> CliErr
     if why.contains("CA file") || ca_file.is_some_and(|file| why.starts_with(file)) {
         let trusted = ca_file.unwrap_or("the system's authorities");
         why.push_str(&format!(
-            " (trusted now: {trusted}; change it with --ca-file FILE or TERN_CA_FILE)"
+            " (trusted now: {trusted}; change it with --ca FILE or TERN_CA_FILE)"
         ));
     }
     CliError::Tls { place: remote.to_string(), why }

@@ -77,8 +77,9 @@ pub(crate) struct Common {
     /// Remote server, like http://10.0.0.5:8080
     #[arg(long, global = true, env = "TERN_URL", hide_env_values = true, value_name = "URL")]
     url: Option<String>,
-    /// PEM file with the authority to trust for https.
-    #[arg(long, global = true, env = "TERN_CA_FILE", hide_env_values = true, value_name = "FILE")]
+    /// Authority to trust for https, as PEM.
+    #[arg(long = "ca", global = true, env = "TERN_CA_FILE", hide_env_values = true)]
+    #[arg(value_name = "FILE")]
     ca_file: Option<String>,
     /// Print JSON for programs instead of tables.
     #[arg(long, global = true, env = "TERN_JSON", hide_env_values = true,

@@ -67,7 +67,7 @@ Each line says what the node received, its verdict, and what to do if something 
 pub(super) const LOGIN: &str = "\
   tern login http://10.0.0.5:8080                    asks for the password
   echo $PASSWORD | tern login http://10.0.0.5:8080 --email admin --password-stdin
-  tern login https://n1.example.org:8443 --ca-file ca.pem     with your own authority, remembered
+  tern login https://n1.example.org:8443 --ca ca.pem     with your own authority, remembered
 The first password of `admin` is in the file admin.password in the server's data folder. To get a
 new one, run `tern user reset-password admin` on the server's host.";
 
