@@ -61,6 +61,22 @@ cluster cluster-join a_node_joins_many_devices_under_load TERN_DEVICES=100000 TE
 cluster cluster-steady-1 steady_load TERN_NODES=1 TERN_RATE="$rate" TERN_SECONDS=30
 cluster cluster-steady-3 steady_load TERN_NODES=3 TERN_RATE="$rate" TERN_SECONDS=30
 
+# The released version and today's build in one cluster: up, back, and up again.
+released=a84e781
+old=$PWD/target/released-$released
+build_released() {
+  mkdir -p "$old" && git archive "$released" | tar -x -C "$old" &&
+    cargo build --locked --release --bin tern --manifest-path "$old/Cargo.toml" \
+      --target-dir "$old/target"
+}
+with_released() { # name tests
+  step "$1" env TERN_OLD="$old/target/release/tern" TERN_RELEASE="$PWD/target/release/tern" \
+    cargo test --locked -p tests --test main "$2" -- --ignored --nocapture --test-threads 1
+}
+step released build_released
+with_released released-again released::
+with_released cluster-upgrade cluster::upgrade::
+
 echo
 cargo sim table "$dir/tallies" --each 100
 status=$?

@@ -36,6 +36,8 @@ struct Shared {
     socket: UdpSocket,
     targets: Vec<Target>,
     ready: Vec<AtomicBool>,
+    /// The node that an operator has taken out of the balancer.
+    taken_out: Mutex<Option<usize>>,
     /// Forwarded uplinks. The map's key is the value of the gateway's counter.
     uplinks: Mutex<BTreeMap<u32, Forwarded>>,
     stop: AtomicBool,
@@ -61,7 +63,8 @@ impl Balancer {
         let address = socket.local_addr().expect("it is bound");
         let ready = targets.iter().map(|_| AtomicBool::new(false)).collect();
         let (uplinks, stop) = (Mutex::default(), AtomicBool::new(false));
-        let shared = Arc::new(Shared { socket, targets, ready, uplinks, stop });
+        let taken_out = Mutex::default();
+        let shared = Arc::new(Shared { socket, targets, ready, taken_out, uplinks, stop });
         for node in 0..shared.targets.len() {
             let shared = Arc::clone(&shared);
             std::thread::spawn(move || look(&shared, node));
@@ -74,6 +77,11 @@ impl Balancer {
     /// Returns the address at which the balancer receives datagrams from gateways.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Sends nothing more to a node, even if it is ready. `None` uses all nodes again.
+    pub fn take_out(&self, node: Option<usize>) {
+        *self.shared.taken_out.lock().unwrap_or_else(PoisonError::into_inner) = node;
     }
 
     /// Returns the number of ready nodes.
@@ -119,7 +127,9 @@ fn forward(shared: &Arc<Shared>) {
     while !shared.stop.load(Ordering::Acquire) {
         let Ok((length, gateway)) = shared.socket.recv_from(&mut buffer) else { continue };
         let count = shared.targets.len();
-        let is_ready = |node: &usize| shared.ready[*node].load(Ordering::Acquire);
+        let taken_out = *shared.taken_out.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_ready =
+            |node: &usize| shared.ready[*node].load(Ordering::Acquire) && taken_out != Some(*node);
         let Some(node) = (next..next + count).map(|at| at % count).find(is_ready) else { continue };
         next = node + 1;
         let way = ways.entry((gateway, node)).or_insert_with(|| open(shared, gateway, node));

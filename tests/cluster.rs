@@ -5,6 +5,7 @@
 //! connections, and a network with faults.
 
 mod clocks;
+mod cookie;
 mod discovery;
 mod disks;
 mod folders;
@@ -22,6 +23,7 @@ mod sessions;
 mod split;
 mod stop;
 mod strangers;
+mod upgrade;
 mod wire;
 
 use std::time::Duration;

@@ -71,6 +71,11 @@ impl Tern {
         self.environment.push((name, value.into()));
     }
 
+    /// Sets the program that runs the server from its next start on, and all commands.
+    pub fn use_binary(&mut self, binary: &Path) {
+        binary.clone_into(&mut self.binary);
+    }
+
     /// Sets the wall clock that the process uses from its next start on.
     pub fn use_clock(&mut self, clock: &WallClock) {
         self.environment.extend(clock.environment());

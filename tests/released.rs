@@ -17,6 +17,9 @@ use base64::engine::general_purpose::STANDARD;
 use lorawan::{Aes, DataMessage, Direction, FCtrl, Frame, Key};
 use mqtt::{Client, ClientConfig, ClientEvent, Qos, Version};
 use serde_json::{Value, json};
+use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
+use tests::talker::Talker;
+use tests::traffic::{self, Traffic, TrafficConfig};
 use tests::{Tern, eventually};
 
 /// Fields about gateway connections. The values of these fields are not stored, so they change when
@@ -228,6 +231,90 @@ impl Released {
         self.tern.start_again();
         self.lets_the_same_people_in();
     }
+
+    fn level(&self) -> Value {
+        self.tern.json(&["cluster", "upgrade", "status"])["featureLevel"].take()
+    }
+
+    /// Checks that an MQTT session ends although nothing else is written into the log.
+    fn ends_a_session_in_time(&self) {
+        let config = ClientConfig::new(Version::V5, "brief").persistent(1);
+        let config = config.account("home", self.text("/mqttPasswords/home"));
+        let has_it = || {
+            self.tern
+                .call("GET", "/api/v1/mqtt/sessions?limit=100", "")
+                .1
+                .to_string()
+                .contains("brief")
+        };
+        let client = Talker::connect(self.tern.mqtt(), &config);
+        assert!(has_it());
+        drop(client);
+        eventually("the session ends", SOON, || (!has_it()).then_some(()));
+    }
+}
+
+#[test]
+fn the_feature_level_of_the_released_version_stays_until_the_finish() {
+    let mut released = Released::open("stopped");
+    released.ends_a_session_in_time();
+    released.tern.stop();
+    released.tern.start_again();
+    assert_eq!(released.level(), RELEASED_LEVEL);
+    let (tern, change) = (&released.tern, ["cluster", "set", "--autoclean", "10m"]);
+    let errors = |arguments: &[&str]| String::from_utf8(tern.run(arguments).stderr).unwrap();
+    for text in [tern.log(), errors(&["cluster", "status"]), errors(&change)] {
+        assert!(text.contains("`tern cluster upgrade finish`"), "{text}");
+    }
+    assert!(tern.ok(&["cluster", "upgrade", "status"]).contains("shared subscriptions"));
+    for _ in 0..2 {
+        tern.ok(&["cluster", "upgrade", "finish"]);
+    }
+    tern.ok(&change);
+    assert_eq!(errors(&["cluster", "status"]), "");
+    assert_eq!(released.level(), FEATURE_LEVEL);
+    released.check();
+}
+
+/// The released version opens its folder again after today's build has served devices and clients
+/// on it, and was killed.
+#[test]
+#[ignore = "needs the released program: deploy/soak.sh builds it"]
+fn the_released_version_runs_again_until_the_finish() {
+    let mut released = Released::open("stopped");
+    released.goes_on_with_a_device();
+    released.ends_a_session_in_time();
+    let config = TrafficConfig {
+        devices: 7,
+        joiners: 3,
+        every: Duration::from_millis(20),
+        confirmed_each: 2,
+        join_each: 10,
+        rx2_dr: 5,
+    };
+    let file = released.tern.data().with_file_name("devices.jsonl");
+    std::fs::write(&file, traffic::import_file(config, "load", "load")).unwrap();
+    released.tern.ok(&["application", "add", "load", "--tenant", "tern"]);
+    released.tern.ok(&["profile", "add", "load", "--tenant", "tern", "--mac-version", "1.0.3"]);
+    released.tern.ok(&["device", "import", file.to_str().unwrap()]);
+    let load = Traffic::start(released.tern.udp(), config);
+    let has_joined = || load.ledger().downs.iter().any(|down| down.bytes[0] == 0x20);
+    eventually("a device joins", SOON, || has_joined().then_some(()));
+    let account = released.tern.json(&["mqtt-user", "add", "writer", "--all", "--publish"]);
+    let writer = ClientConfig::new(Version::V5, "writer");
+    let writer = writer.account("writer", account["password"].as_str().unwrap());
+    Talker::connect(released.tern.mqtt(), &writer).cause_a_snapshot();
+    let sent = load.ledger().sent.len();
+    eventually("more uplinks", SOON, || (load.ledger().sent.len() > sent + 200).then_some(()));
+    released.tern.kill();
+    drop(load);
+    released.tern.use_binary(std::env::var_os("TERN_OLD").expect("TERN_OLD is set").as_ref());
+    released.tern.start_again();
+    let events = released.tern.ok(&["events", "--after", "0", "--json"]);
+    assert!(events.contains("/event/join") && events.contains("device-6"), "{events}");
+    released.lets_the_same_people_in();
+    let absent = ClientConfig::new(Version::V5, "absent-5").persistent(u32::MAX);
+    released.client_gets(absent, None, &[("notes/one", "first"), ("notes/three", "third")]);
 }
 
 #[test]

@@ -77,6 +77,15 @@ impl Talker {
         if qos == Qos::AtMostOnce { None } else { self.answer() }
     }
 
+    /// Writes more than 32 MiB into the log, after which every node makes a snapshot.
+    pub fn cause_a_snapshot(&mut self) {
+        for _ in 0..40 {
+            let mut publish = Publish::new("large".parse().expect("a topic"), vec![0; 900_000]);
+            publish.retain = true;
+            assert!(self.send(publish, Qos::AtLeastOnce).is_some(), "{:?}", self.closed);
+        }
+    }
+
     /// Waits for `count` messages. Returns and forgets all messages so far.
     pub fn take(&mut self, count: usize) -> Vec<String> {
         self.until(|talker| talker.heard.len() >= count);

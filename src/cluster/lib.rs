@@ -7,6 +7,8 @@
 //! * [`book`]: remembers the addresses of the members.
 //! * [`cookie`]: checks the secret that all nodes of a cluster share.
 //! * [`discovery`]: decides what a node makes of the addresses that it is told.
+//! * [`rotation`]: changes that secret while the members run.
+//! * [`upgrade`]: decides whether an upgrade can be finished.
 //! * [`founding`]: lets empty nodes that start together become one cluster.
 //! * [`join`]: decides which of two nodes joins the cluster of the other.
 //! * [`detector`]: finds out which members are alive.
@@ -26,7 +28,9 @@ pub mod founding;
 pub mod identity;
 pub mod join;
 pub mod partition;
+pub mod rotation;
 pub mod steward;
+pub mod upgrade;
 
 /// The Raft id of a node. The first members have the Raft ids 1..k, and the log assigns all later
 /// ones. A Raft id is never used again.

@@ -185,6 +185,7 @@ impl<W: World> Desk for FrontDesk<W> {
             | Ask::Invite { .. } => {
                 office.consensus.answer(ask).await.unwrap_or(Answer::No(Denial::NotReady))
             }
+            Ask::Cookie(step) => self.peers.take_cookie_step(caller, step).await,
             Ask::Lags => office.own_lags(),
             Ask::Recall => office.recall(&self.peers, caller).await,
         }

@@ -32,7 +32,9 @@ use crate::message::peer::{Answer, Ask, Denial, Hello};
 use crate::peer::{Dialled, Peers, SAME_NODE};
 use crate::regions;
 use crate::room::Disks;
+use crate::rotation;
 use crate::runtime::AsyncRuntime;
+use crate::upgrade::{self, Levels};
 use crate::vigil;
 use crate::world::{Kept, World};
 
@@ -117,6 +119,8 @@ impl<W: World> Registrar<W> {
             ClusterAsk::Join { target, discard_local, attach } => {
                 self.join(office, &target, discard_local, attach).await
             }
+            ClusterAsk::Upgrade { finish } => upgrade::answer(office, self.peers(), finish).await,
+            ClusterAsk::RotateCookie(order) => rotation::rotate(office, self.peers(), &order).await,
             ClusterAsk::Leave => self.leave(office).await,
             ClusterAsk::StandAlone => vigil::stand_alone(office, self.peers()).await,
             ClusterAsk::Remove { member } => self.remove(office, &member).await,
@@ -166,15 +170,17 @@ impl<W: World> Registrar<W> {
                 witness: witnesses.contains(&id.0),
                 disk_full: disks.is_full(&member.plate.name),
             };
-            (cluster, state.live_members().map(member).collect::<Vec<_>>())
+            (cluster, state.live_members().map(member).collect::<Vec<_>>(), Levels::of(state))
         });
-        let (cluster, mut members) = looked.await.ok_or_else(starting)?;
+        let (cluster, mut members, levels) = looked.await.ok_or_else(starting)?;
         let (cluster_id, cluster_name) = cluster.unwrap_or_default();
         let mut advice = advice::about_members(&members, quorum);
         advice.extend(full_disks);
         advice.extend(self.desk.board.rival());
         advice.extend(regions::advice(self.peers()));
         advice.extend(clocks::advice(self.peers(), own, &mut members));
+        advice.extend(levels.advice(own, self.peers()));
+        advice.extend(rotation::advice(&self.world).await);
         let name = self.peers().hello().name;
         let info = ClusterInfo {
             cluster_id,

@@ -10,11 +10,13 @@ use std::io;
 use std::net::SocketAddr;
 
 use clock::{Instant, Now};
+use cluster::rotation::{Report, Step};
 use openraft_rt::AsyncRuntime;
 use store::{Reply, RequestId, State};
 
 use zeroize::Zeroizing;
 
+use crate::cookie_key::CookieKeys;
 use crate::disk::Disk;
 use crate::message::local::Entry;
 use crate::net::{Datagrams, Listener, Stream};
@@ -143,6 +145,21 @@ pub trait World: Clone + Send + Sync + 'static {
     /// says whether all devices must activate again.
     fn told_to_recover(&self) -> Option<bool> {
         None
+    }
+
+    /// Returns the keys of the cookies during and after a rotation. `None` while the node has only
+    /// the cookie of its settings.
+    fn cookie_keys(&self) -> Option<CookieKeys> {
+        None
+    }
+
+    /// Takes a step in a rotation of the cookie, and resolves when the step is on the disk and in
+    /// [`World::cookie_keys`].
+    ///
+    /// Errors: the reason as text for an operator.
+    fn turn_cookie(&self, step: Step) -> impl Future<Output = Result<Report, String>> + Send {
+        drop(step);
+        async { Err("this node cannot store a cookie".to_owned()) }
     }
 
     /// Stores a value durably in place of the earlier one. `None` deletes the value.

@@ -162,6 +162,13 @@ pub enum ClusterAsk {
         /// node can join the cluster of the other node.
         attach: bool,
     },
+    /// Show how far an upgrade is.
+    Upgrade {
+        /// Whether to finish the upgrade first.
+        finish: bool,
+    },
+    /// Change the cookie of all members.
+    RotateCookie(cluster::rotation::Order),
     /// Leave the cluster.
     Leave,
     /// Create a new cluster on a node that has left its old cluster.

@@ -479,7 +479,7 @@ impl Node {
             self.gateways.set_acknowledging(Acknowledging::All);
         }
         self.announce();
-        self.raise_feature_level();
+        self.advise_finish();
     }
 
     /// Sets whether this node has left its cluster, and with it the accounts of its MQTT clients.

@@ -12,7 +12,6 @@ use crate::broker::BrokerView;
 use crate::effect::Effect;
 use crate::liveness::Pulse;
 use crate::machine::{Node, Phase, state_view};
-use crate::own::Own;
 use crate::peers::{HandedOver, PathEntry, PeerMessage, SendOrder};
 use crate::show;
 
@@ -241,18 +240,20 @@ impl Node {
         let state = &self.state;
         self.peers.retain(|node| state.member(node).is_none_or(store::Member::is_live));
         self.effects.push_back(Effect::MembersChanged);
-        self.raise_feature_level();
+        self.advise_finish();
     }
 
-    /// If this node is the leader, raises the feature level of the log to the highest level that
-    /// this program knows. The leader waits until every member supports this level.
-    pub(crate) fn raise_feature_level(&mut self) {
+    /// Logs once that all members know a higher feature level than the log uses. Only an operator
+    /// raises the level, because an older version of Tern cannot run afterwards.
+    pub(crate) fn advise_finish(&mut self) {
         let known = self.state.live_members().map(|(_, member)| member.feature_level).min();
-        let level = store::limits::FEATURE_LEVEL;
-        let wanted = known == Some(level) && self.state.feature_level() < level;
-        let asked = self.own.values().any(|own| matches!(own, Own::Level));
-        if wanted && !asked && self.phase == Phase::Serving && self.leader == Some(self.node) {
-            self.ask(Own::Level);
+        let is_due = self.phase == Phase::Serving && known > Some(self.state.feature_level());
+        if is_due && !self.tending.has_advised_finish {
+            tracing::warn!(
+                "all members run the new version, but what it adds is switched off. When you no \
+                 longer need a way back, run `tern cluster upgrade finish`"
+            );
         }
+        self.tending.has_advised_finish = is_due;
     }
 }

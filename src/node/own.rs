@@ -18,8 +18,8 @@ pub(crate) enum Own {
     Boot,
     /// Skip downlink counter values, because the node continues with a copied data folder.
     Skip(WallTime),
-    /// Raise the feature level of the log, because all members support a higher level.
-    Level,
+    /// Write a log entry that changes nothing, so that time passes in the state.
+    Tick,
     /// Report that none of this node's frames waits. The number is the index of the last log entry
     /// that this node has applied.
     Settled(u64),
@@ -76,7 +76,8 @@ impl Node {
                 Command::Boot { node, boot, feature_level: FEATURE_LEVEL, plate }
             }
             Some(Own::Skip(copied_at)) => Command::SkipNumbers(*copied_at),
-            Some(Own::Level) => Command::RaiseFeatureLevel(FEATURE_LEVEL),
+            // Every version of Tern reads this command, and the present level changes nothing.
+            Some(Own::Tick) => Command::RaiseFeatureLevel(self.state.feature_level()),
             Some(Own::Settled(index)) => Command::Settled { node: self.node, index: *index },
             Some(Own::Status(node, status)) => {
                 Command::SetMemberStatus { node: *node, status: *status }
@@ -101,7 +102,7 @@ impl Node {
                     self.serve();
                 }
             }
-            (Some(Own::Level | Own::Settled(_) | Own::Status(..)) | None, _) => {}
+            (Some(Own::Tick | Own::Settled(_) | Own::Status(..)) | None, _) => {}
         }
     }
 }

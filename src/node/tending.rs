@@ -8,7 +8,7 @@ use clock::{Duration, Instant, Now};
 use cluster::autoclean::{self, Autoclean, Sight};
 use mac::NodeId;
 use sabotage::Bug;
-use store::limits::{FEATURE_LEVEL, RETURN_LEVEL};
+use store::limits::{ELAPSED_MICROS_MAX_LEVEL_2, RELEASED_LEVEL, RETURN_LEVEL};
 use store::{ClusterSettings, MemberStatus, State};
 
 use crate::broker::BrokerView;
@@ -30,6 +30,8 @@ pub(crate) struct Tending {
     healing: BTreeMap<NodeId, (Instant, u64)>,
     /// The member that starts its services anew, and its number of starts before.
     rebooting: Option<(NodeId, u64, Instant)>,
+    /// Whether this node has logged that the upgrade can be finished.
+    pub(crate) has_advised_finish: bool,
 }
 
 /// Time that the leader gives a member for its restart before it turns to the next one.
@@ -84,10 +86,12 @@ impl Node {
         let index = self.state.applied_index();
         self.tending.idle.take_if(|(known, _)| *known != index);
         let idle = now.since(self.tending.idle.get_or_insert((index, now)).1);
-        let left = self.state.next_session_end().map(Duration::from_micros);
-        let may_ask = self.own.is_empty() && self.state.feature_level() == FEATURE_LEVEL;
-        if may_ask && left.is_some_and(|left| left <= idle) {
-            self.ask(Own::Level);
+        // At the level of version 0.1.0, one entry lets at most a minute pass.
+        let is_short = self.state.feature_level() <= RELEASED_LEVEL;
+        let step = if is_short { ELAPSED_MICROS_MAX_LEVEL_2 / 2 } else { u64::MAX };
+        let left = self.state.next_session_end().map(|left| Duration::from_micros(left.min(step)));
+        if self.own.is_empty() && left.is_some_and(|left| left <= idle) {
+            self.ask(Own::Tick);
         }
     }
 

@@ -7,6 +7,7 @@
 //! data.key         encrypts the keys in the storage; a copy of the storage alone reveals none
 //! node.key         the node's identity: its X25519 secret key
 //! cluster.cookie   the secret that all nodes of a cluster share
+//! cookie.rotation  how far a rotation of the cookie is, and hashes of the replaced cookies
 //! intent           a join, leave or recovery that the node has begun and finishes after a restart
 //! data.pre-join-.. storage that the node had before it joined a cluster as a new member
 //! data.removed-..  storage of a cluster that the node has left
@@ -287,7 +288,7 @@ const fn file_of(what: Kept) -> &'static str {
 }
 
 /// Reads a file that only its owner can read. Returns `None` if the file does not exist.
-fn read_secret(path: &Path) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+pub(crate) fn read_secret(path: &Path) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
     let mut file = match File::open(path) {
         Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other?,
@@ -316,7 +317,7 @@ fn password_of(random: &[u8; 32]) -> Zeroizing<String> {
 
 /// Writes a file that only its owner can read. After a crash, the file has either its old content
 /// or the complete new content.
-fn write_secret(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn write_secret(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;

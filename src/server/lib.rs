@@ -4,6 +4,7 @@
 pub mod backup;
 mod cli;
 pub mod config;
+pub mod cookies;
 pub mod data;
 pub mod demo;
 pub mod discovery;

@@ -20,7 +20,7 @@ use crate::data::DataFolder;
 use crate::handle::NodeHandle;
 use crate::run::{self, Begun, Prepared, Running, ServeError, ServeSettings};
 use crate::seen::LastSeen;
-use crate::world::{RealWorld, Reason, draw};
+use crate::world::{RealWorld, Reason};
 
 /// Time limit for the node to list its gateways before a stop.
 const NOTE_MAX: Duration = Duration::from_secs(1);
@@ -106,10 +106,8 @@ impl Life {
     /// Starts a backup. Returns `None` if no node is running.
     async fn back_up(&self, passphrase: Secret, without_events: bool) -> Option<Pieces> {
         let ServeSettings { cluster, cluster_name, region, .. } = &*self.settings;
-        let cookie = match &cluster.cookie {
-            Some(cookie) => cookie.clone(),
-            None => self.folder().ok()?.cookie(draw).ok()?,
-        };
+        let setting = cluster.cookie.as_ref().map(|cookie| cookie.as_str());
+        let cookie = crate::cookies::current(&self.folder().ok()?, setting).ok()?;
         let frozen = self.current()?.freeze().await?;
         let order = Order {
             passphrase,

@@ -23,6 +23,7 @@ use store::model::{PasswordHash, Tenant, User};
 use store::{Id, NodeId};
 use zeroize::Zeroizing;
 
+use crate::cookies::Cookies;
 use crate::data::{DataError, DataFolder};
 use crate::discovery::Discovery;
 use crate::disk::{FileDisk, NoRoom, has_room_to_begin};
@@ -204,10 +205,11 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     if !folder.has_data() {
         has_room_to_begin(folder.path(), settings.reserve_bytes)?;
     }
-    let cookie = match &settings.cluster.cookie {
-        Some(cookie) => cookie.clone(),
-        None => folder.cookie(draw)?,
-    };
+    let setting = settings.cluster.cookie.as_ref().map(|cookie| cookie.as_str());
+    if setting.is_none() {
+        // A bad cookie file must stop the start before a storage is made.
+        folder.cookie(draw)?;
+    }
     let world = RealWorld::new(DataFolder::open(&settings.data)?, settings.cluster.family);
     let world = world.with_doors(&settings.mqtt_options.doors);
     let mut disk = FileDisk::open(folder.path(), settings.reserve_bytes)?;
@@ -218,7 +220,9 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
         tracing::info!(to = %aside.display(), "the data of the former cluster is set aside");
         disk = FileDisk::open(folder.path(), settings.reserve_bytes)?;
     }
-    Ok(Prepared { folder, cookie, world, disk })
+    let cookies =
+        Cookies::open(DataFolder::open(&settings.data)?, setting, &settings.cluster_name)?;
+    Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })
 }
 
 /// Starts a node, and waits without a time limit until it is a member of a cluster.

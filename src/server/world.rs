@@ -6,13 +6,16 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use clock::{Instant, Now, WallTime};
+use cluster::rotation::{Report, Step};
 use host::net::Datagrams;
+use host::peer::CookieKeys;
 use host::world::{Kept, World};
 use openraft_rt_tokio::TokioRuntime;
 use tokio::net::{TcpStream, UdpSocket};
 
 use zeroize::Zeroizing;
 
+use crate::cookies::Cookies;
 use crate::data::DataFolder;
 use crate::disk::FileDisk;
 use crate::doors::{Door, TcpConnection, TcpListenerBound};
@@ -32,6 +35,7 @@ pub struct RealWorld {
     family: Family,
     reason: Reason,
     doors: Arc<[Door]>,
+    cookies: Option<Arc<Cookies>>,
 }
 
 /// The reason why a node takes no part in its cluster yet. The text is empty if there is no reason.
@@ -80,14 +84,7 @@ impl RealWorld {
     /// * `folder`: the data folder, where the node keeps its secret keys.
     #[must_use]
     pub fn new(folder: DataFolder, family: Family) -> Self {
-        let origin = Arc::new(std::time::Instant::now());
-        Self {
-            origin,
-            folder: Some(Arc::new(folder)),
-            family,
-            reason: Reason::default(),
-            doors: Arc::default(),
-        }
+        Self { folder: Some(Arc::new(folder)), ..Self::without_folder_over(family) }
     }
 
     /// Creates a world without a data folder, for callers that need only sockets and a clock.
@@ -100,13 +97,20 @@ impl RealWorld {
     #[must_use]
     pub fn without_folder_over(family: Family) -> Self {
         let origin = Arc::new(std::time::Instant::now());
-        Self { origin, folder: None, family, reason: Reason::default(), doors: Arc::default() }
+        let (reason, doors) = (Reason::default(), Arc::default());
+        Self { origin, folder: None, family, reason, doors, cookies: None }
     }
 
     /// Sets the further listeners for MQTT clients.
     #[must_use]
     pub fn with_doors(self, doors: &[Door]) -> Self {
         Self { doors: doors.into(), ..self }
+    }
+
+    /// Lets the node take part in rotations of the cookie.
+    #[must_use]
+    pub fn with_cookies(self, cookies: Cookies) -> Self {
+        Self { cookies: Some(Arc::new(cookies)), ..self }
     }
 
     /// Returns the reason why the node in this world takes no part in its cluster yet.
@@ -195,6 +199,16 @@ impl World for RealWorld {
     fn keep(&self, what: Kept, bytes: Option<&[u8]>) -> io::Result<()> {
         let missing = || io::Error::other("there is no data folder");
         self.folder.as_ref().ok_or_else(missing)?.keep(what, bytes)
+    }
+
+    fn cookie_keys(&self) -> Option<CookieKeys> {
+        self.cookies.as_ref()?.keys()
+    }
+
+    async fn turn_cookie(&self, step: Step) -> Result<Report, String> {
+        let cookies = self.cookies.clone().ok_or("there is no data folder")?;
+        let turned = tokio::task::spawn_blocking(move || cookies.turn(&step));
+        turned.await.map_err(|error| error.to_string())?
     }
 
     fn explain(&self, why: &str) {

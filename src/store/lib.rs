@@ -33,6 +33,7 @@ mod event_log;
 mod full_disk;
 mod id;
 mod index;
+pub mod levels;
 pub mod limits;
 mod member;
 pub mod model;

@@ -33,7 +33,7 @@ const WINDOWS: Duration = Duration::from_secs(2);
 /// Uplinks per second in `make test`, where the nodes are debug builds.
 const RATE: u32 = 25;
 
-fn number(variable: &str, default: u32) -> u32 {
+pub(super) fn number(variable: &str, default: u32) -> u32 {
     std::env::var(variable).map_or(default, |text| text.parse().expect("a number"))
 }
 
@@ -45,9 +45,9 @@ const fn devices(rate: u32) -> u32 {
 }
 
 /// The nodes of a test, with the load on them.
-struct Stage {
-    nodes: Vec<Tern>,
-    fleet: Fleet,
+pub(super) struct Stage {
+    pub(super) nodes: Vec<Tern>,
+    pub(super) fleet: Fleet,
     subscriber: Subscriber,
     devices: u32,
     /// The times at which nodes were killed or paused.
@@ -130,7 +130,16 @@ impl Stage {
     }
 
     /// Registers the devices and gateways of `config`, and starts them.
-    fn with_load(nodes: Vec<Tern>, config: FleetConfig) -> Self {
+    pub(super) fn with_load(nodes: Vec<Tern>, config: FleetConfig) -> Self {
+        Self::with_reader(nodes, config, |_| {})
+    }
+
+    /// Like [`Self::with_load`]. `read` sees each event first, and may change it.
+    pub(super) fn with_reader(
+        nodes: Vec<Tern>,
+        config: FleetConfig,
+        read: impl FnMut(&mut Value) + Send + 'static,
+    ) -> Self {
         let devices = config.devices;
         let account = traffic::provision(&nodes[0], &config.gateways(), config.traffic());
         let mut client = ClientConfig::new(Version::V5, "auditor")
@@ -143,12 +152,12 @@ impl Stage {
         let brokers = nodes.iter().map(Tern::mqtt).collect();
         let fleet = Fleet::start(config);
         let subscriber =
-            Subscriber::roaming(brokers, client, &account.topic, sink(fleet.witness()));
+            Subscriber::roaming(brokers, client, &account.topic, sink(fleet.witness(), read));
         Self { nodes, fleet, subscriber, devices, outages: Vec::new(), _balancer: None }
     }
 
     /// Asks the running node `asked` for the leader of the cluster.
-    fn leader(&self, asked: usize) -> usize {
+    pub(super) fn leader(&self, asked: usize) -> usize {
         eventually("a leader", SOON, || {
             let (_, info) = self.nodes[asked].call("GET", "/api/v1/cluster", "");
             let all = info["members"].as_array()?;
@@ -158,7 +167,7 @@ impl Stage {
     }
 
     /// Waits until the events of `count` more uplinks have arrived.
-    fn wait_delivered(&self, count: u32) {
+    pub(super) fn wait_delivered(&self, count: u32) {
         let delivered = || {
             let ledger = self.fleet.ledger();
             ledger.uplinks.iter().filter(|one| one.delivered.is_some()).count()
@@ -168,7 +177,7 @@ impl Stage {
     }
 
     /// Waits until the leader reports that a node has caught up with the log.
-    fn wait_level(&self, node: usize) {
+    pub(super) fn wait_level(&self, node: usize) {
         let own = name(u8::try_from(node + 1).unwrap());
         eventually("it has caught up", SOON, || {
             let (status, info) = self.nodes[self.leader(node)].call("GET", "/api/v1/cluster", "");
@@ -207,7 +216,7 @@ impl Stage {
 
     /// Stops the uplinks, waits until no more events arrive, and then checks and prints the
     /// results.
-    fn close(self, title: &str) {
+    pub(super) fn close(self, title: &str) {
         self.fleet.fall_silent();
         let mut last = (0, self.fleet.now());
         eventually("nothing is on its way any more", 4 * SOON, || {
@@ -287,10 +296,14 @@ impl Stage {
 }
 
 /// Makes a function that records MQTT events, and panics if two different events have the same id.
-fn sink(witness: impl Fn(u32, u32) + Send) -> impl FnMut(Delivery) + Send {
+fn sink(
+    witness: impl Fn(u32, u32) + Send,
+    mut read: impl FnMut(&mut Value) + Send,
+) -> impl FnMut(Delivery) + Send {
     let mut contents = Contents::default();
     move |delivery| {
-        let body: Value = serde_json::from_slice(&delivery.payload).expect("JSON");
+        let mut body: Value = serde_json::from_slice(&delivery.payload).expect("JSON");
+        read(&mut body);
         contents.note(&delivery.topic, &body);
         if !delivery.topic.ends_with("/event/up") {
             return;
@@ -301,7 +314,7 @@ fn sink(witness: impl Fn(u32, u32) + Send) -> impl FnMut(Delivery) + Send {
 }
 
 /// Returns the number of the device and the frame counter of an uplink event.
-fn identity(body: &Value) -> (u32, u32) {
+pub(super) fn identity(body: &Value) -> (u32, u32) {
     let dev_eui = body["deviceInfo"]["devEui"].as_str().expect("an uplink has a device");
     let first = u64::from_be_bytes(traffic::dev_eui(0).to_be_bytes());
     let device = u64::from_str_radix(dev_eui, 16).expect("an EUI") - first;

@@ -236,6 +236,9 @@ pub(crate) enum Ask {
     /// a part of the log.
     #[n(15)]
     Recall,
+    /// Asks another member to take a step in a rotation of the cookie.
+    #[n(60)]
+    Cookie(#[n(0)] cluster::rotation::Step),
 }
 
 /// The reason why a node refuses a request.
@@ -310,6 +313,9 @@ pub(crate) enum Answer {
     /// Answers [`Ask::Recall`].
     #[n(12)]
     Recalled(#[n(0)] Box<Recollection>),
+    /// Answers [`Ask::Cookie`] when the step is on the disk.
+    #[n(60)]
+    Cookie(#[n(0)] cluster::rotation::Report),
 }
 
 /// The state of a node, which each answer to [`Ask::Alive`] contains.

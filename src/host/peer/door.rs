@@ -17,6 +17,7 @@ use cluster::identity::NodeKey;
 use super::Peers;
 use super::latest::Latest;
 use super::noise::{self, Channel, NoiseError, Opener, Sealer};
+use crate::cookie_key::{CookieKey, CookieKeys};
 use crate::mailbox::{Inbox, Mailbox, mailbox};
 use crate::message::peer::{
     Answer, Ask, Denial, Frame, Greeting, Hello, Tell, Vitals, decode, encode,
@@ -48,6 +49,9 @@ const WRITE_MAX: Duration = Duration::from_secs(5);
 /// The node closes a connection that has brought no data for this long. A running peer is never
 /// silent that long, because it regularly asks whether this node is alive.
 const SILENT_MAX: Duration = Duration::from_secs(10);
+
+/// The refusal of a request that only a newer version knows. Newer versions recognise this text.
+pub(crate) const UNKNOWN_ASK: &str = "this node does not know that question";
 
 /// The node at the other end of an accepted connection.
 #[derive(Clone, Debug)]
@@ -189,7 +193,7 @@ impl<W: World, D: Desk> Door<W, D> {
             let credentials = self.peers.credentials();
             noise::respond(reader, &mut writer, &credentials).await?
         };
-        let Channel { mut sealer, mut opener, peer } = channel;
+        let Channel { mut sealer, mut opener, peer, cookie } = channel;
         let bytes = opener.next().await?;
         let Some(hello) = decode::<Hello>(&bytes).filter(Hello::is_sound) else {
             return Err(NoiseError::Malformed("it does not greet as a node does"));
@@ -200,11 +204,11 @@ impl<W: World, D: Desk> Door<W, D> {
         sealer.seal(&encode(&greeting), &mut out);
         writer.write_all(&out).await?;
         let caller = Caller { key: peer, hello: Arc::new(hello) };
-        Ok(welcome.then_some(Visit { sealer, opener, writer, caller }))
+        Ok(welcome.then_some(Visit { sealer, opener, writer, caller, cookie }))
     }
 
     async fn attend(&self, visit: Visit<W>) {
-        let Visit { sealer, opener, writer, caller } = visit;
+        let Visit { sealer, opener, writer, caller, cookie } = visit;
         let (outbox, inbox) = mailbox();
         let open = Arc::new(AtomicUsize::new(0));
         let (done, mut room) = watched::<W::Runtime, u64>(0);
@@ -214,6 +218,7 @@ impl<W: World, D: Desk> Door<W, D> {
                 peers: self.peers.clone(),
                 desk,
                 caller,
+                cookie,
                 outbox,
                 open,
                 done: Arc::new(Mutex::new(done)),
@@ -230,6 +235,7 @@ struct Visit<W: World> {
     opener: Opener<ReaderOf<W>>,
     writer: WriterOf<W>,
     caller: Caller,
+    cookie: CookieKey,
 }
 
 /// Reads the requests and messages of one peer, and passes them to the [`Desk`].
@@ -237,6 +243,8 @@ struct Reception<W: World, D> {
     peers: Peers<W>,
     desk: Arc<D>,
     caller: Caller,
+    /// The key of the cookie with which the caller has connected.
+    cookie: CookieKey,
     outbox: Mailbox<W::Runtime, Bytes>,
     open: Arc<AtomicUsize>,
     /// Number of requests that were answered so far.
@@ -253,6 +261,9 @@ impl<W: World, D: Desk> Reception<W, D> {
             }
             let next = W::Runtime::timeout(SILENT_MAX, opener.next()).await;
             let Ok(Ok(bytes)) = next else { return };
+            if self.is_shut_out() {
+                return;
+            }
             self.peers.note_spoke(&self.caller);
             // The caller was removed from the cluster. When the removed node connects again, the
             // answer to its greeting reports the removal.
@@ -272,9 +283,17 @@ impl<W: World, D: Desk> Reception<W, D> {
         }
     }
 
+    /// Returns whether a rotation has dropped the cookie with which the caller has connected. A
+    /// member has proved its own key and keeps its connection, so a rotation interrupts nothing.
+    fn is_shut_out(&self) -> bool {
+        let CookieKeys { current, other } = self.peers.cookies();
+        let is_accepted = self.cookie == current || other.as_ref() == Some(&self.cookie);
+        !is_accepted && self.peers.member(self.caller.key).is_none()
+    }
+
     fn ask(&self, number: u64, body: &Bytes) {
         let Some(ask) = decode::<Ask>(body) else {
-            let why = Denial::Because("this node does not know that question".into());
+            let why = Denial::Because(UNKNOWN_ASK.into());
             return self.outbox.push(reply(number, &Answer::No(why)));
         };
         if ask == Ask::Alive {

@@ -31,17 +31,18 @@ use cluster::book::{Book, Place};
 use cluster::clocks::Reading;
 use cluster::discovery::Heard;
 use cluster::identity::NodeKey;
+use cluster::rotation::Step;
 use store::State;
 
 use door::Caller;
 use link::{Line, Link, Whom};
 pub(crate) use lives::TWO_PROCESSES;
 use lives::{Lives, Objection};
-pub use noise::CookieKey;
 use noise::{Credentials, Identity};
 
+pub use crate::cookie_key::{CookieKey, CookieKeys};
 pub use crate::message::peer::Contact;
-use crate::message::peer::{Greeting, Hello, Vitals};
+use crate::message::peer::{Answer, Denial, Greeting, Hello, Vitals};
 use crate::message::recall::Reach;
 use crate::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
 use crate::seldom::Seldom;
@@ -96,6 +97,7 @@ struct Inner<W: World> {
     close: Mutex<WatchTx<W::Runtime, bool>>,
     world: W,
     identity: Identity,
+    /// The key of the cookie with which the node has started.
     cookie: CookieKey,
     standing: Mutex<Standing<W>>,
     /// Number of links that this node has opened so far.
@@ -181,12 +183,25 @@ impl<W: World> Peers<W> {
         self.0.identity.key()
     }
 
-    pub(crate) fn credentials(&self) -> Credentials<'_> {
-        Credentials {
-            identity: &self.0.identity,
-            cookie: &self.0.cookie,
-            seed: self.0.world.seed(),
+    /// Returns the keys of the cookies that this node has now.
+    pub(crate) fn cookies(&self) -> CookieKeys {
+        let first = || CookieKeys { current: self.0.cookie.clone(), other: None };
+        self.0.world.cookie_keys().unwrap_or_else(first)
+    }
+
+    /// Takes a step of a rotation that another member leads.
+    pub(crate) async fn take_cookie_step(&self, caller: &Caller, step: Step) -> Answer {
+        // The old cookie alone must not be enough to learn the new one.
+        if self.member(caller.key).is_none() {
+            return Answer::No(Denial::NotReady);
         }
+        let turned = self.0.world.turn_cookie(step).await;
+        turned.map_or_else(|why| Answer::No(Denial::Refused(why)), Answer::Cookie)
+    }
+
+    pub(crate) fn credentials(&self) -> Credentials<'_> {
+        let CookieKeys { current: cookie, other } = self.cookies();
+        Credentials { identity: &self.0.identity, cookie, other, seed: self.0.world.seed() }
     }
 
     /// Returns the greeting that describes this node at present.

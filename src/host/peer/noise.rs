@@ -22,6 +22,7 @@ use snow::types::{Cipher, Dh, Hash, Random};
 use snow::{Builder, HandshakeState, StatelessTransportState};
 use zeroize::Zeroizing;
 
+use crate::cookie_key::CookieKey;
 use crate::net::{Reader, Writer};
 
 const PATTERN: &str = "Noise_XXpsk0_25519_ChaChaPoly_BLAKE2s";
@@ -49,7 +50,8 @@ pub(crate) enum NoiseError {
     /// The other node closed the connection after the first handshake message.
     #[error(
         "secret mismatch: it hangs up at the first message, so its cookie is another one \
-         (`tern cluster cookie` shows where it lies)"
+         (`tern cluster cookie` shows where it lies; a node that has missed a rotation needs \
+         `tern cluster cookie import`)"
     )]
     HungUp,
     /// The other end violates the channel's protocol.
@@ -58,28 +60,6 @@ pub(crate) enum NoiseError {
     /// Reading from the network or writing to it failed.
     #[error(transparent)]
     Io(#[from] io::Error),
-}
-
-/// The key that represents the cookie in the handshake: Argon2id of the cookie's text.
-#[derive(Clone, PartialEq, Eq, zeroize::ZeroizeOnDrop)]
-pub struct CookieKey([u8; 32]);
-
-impl CookieKey {
-    /// Wraps a key that was already derived from a cookie.
-    pub const fn new(bytes: [u8; 32]) -> Self {
-        Self(bytes)
-    }
-
-    /// Returns the secret bytes of the key, which only ciphers are allowed to use.
-    pub(crate) const fn expose(&self) -> &[u8; 32] {
-        &self.0
-    }
-}
-
-impl core::fmt::Debug for CookieKey {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str("CookieKey(..)")
-    }
 }
 
 /// The identity of this node: an X25519 key pair that is created at the node's first start.
@@ -155,18 +135,20 @@ impl CryptoResolver for Resolver {
 /// The keys and the random bytes that a node needs for a handshake.
 pub(crate) struct Credentials<'a> {
     pub(crate) identity: &'a Identity,
-    pub(crate) cookie: &'a CookieKey,
+    pub(crate) cookie: CookieKey,
+    /// See [`crate::cookie_key::CookieKeys::other`].
+    pub(crate) other: Option<CookieKey>,
     /// 32 random bytes, new for each handshake.
     pub(crate) seed: [u8; 32],
 }
 
 impl Credentials<'_> {
-    fn state(&self, initiator: bool) -> HandshakeState {
+    fn state(&self, cookie: &CookieKey, initiator: bool) -> HandshakeState {
         let params: NoiseParams = PATTERN.parse().expect("the pattern is a valid one");
         let build = || {
             let builder = Builder::with_resolver(params, Box::new(Resolver(self.seed)))
                 .local_private_key(&*self.identity.secret)?
-                .psk(0, self.cookie.expose())?
+                .psk(0, cookie.expose())?
                 .prologue(PROLOGUE)?;
             if initiator { builder.build_initiator() } else { builder.build_responder() }
         };
@@ -227,6 +209,8 @@ pub(crate) struct Channel<R> {
     pub(crate) opener: Opener<R>,
     /// Identity key of the node at the other end.
     pub(crate) peer: NodeKey,
+    /// The key of the cookie with which the channel was opened.
+    pub(crate) cookie: CookieKey,
 }
 
 /// Opens a channel to a node that accepts connections.
@@ -235,7 +219,7 @@ pub(crate) async fn initiate<R: Reader, W: Writer>(
     writer: &mut W,
     credentials: &Credentials<'_>,
 ) -> Result<Channel<R>, NoiseError> {
-    let mut state = credentials.state(true);
+    let mut state = credentials.state(&credentials.cookie, true);
     let mut intake = Intake::new(reader);
     say(&mut state, writer).await?;
     let second = match intake.handshake(1).await {
@@ -244,7 +228,7 @@ pub(crate) async fn initiate<R: Reader, W: Writer>(
     };
     hear(&mut state, &second).map_err(|_| NoiseError::Malformed("second message"))?;
     say(&mut state, writer).await?;
-    open(state, intake)
+    open(state, intake, &credentials.cookie)
 }
 
 /// Carries out the handshake with a node that has connected to this one. A connecting node that
@@ -254,19 +238,22 @@ pub(crate) async fn respond<R: Reader, W: Writer>(
     writer: &mut W,
     credentials: &Credentials<'_>,
 ) -> Result<Channel<R>, NoiseError> {
-    let mut state = credentials.state(false);
     let mut intake = Intake::new(reader);
     let first = intake.handshake(0).await?;
-    if hear(&mut state, &first).is_err() {
+    let fitting = [&credentials.cookie].into_iter().chain(&credentials.other).find_map(|cookie| {
+        let mut state = credentials.state(cookie, false);
+        hear(&mut state, &first).is_ok().then_some((state, cookie))
+    });
+    let Some((mut state, cookie)) = fitting else {
         if sabotage::planted(Bug::StrangerAnswered) {
             writer.write_all(b"secret mismatch").await?;
         }
         return Err(NoiseError::WrongCookie);
-    }
+    };
     say(&mut state, writer).await?;
     let third = intake.handshake(2).await?;
     hear(&mut state, &third).map_err(|_| NoiseError::Malformed("third message"))?;
-    open(state, intake)
+    open(state, intake, cookie)
 }
 
 fn is_hang_up(error: &io::Error) -> bool {
@@ -292,7 +279,11 @@ fn hear(state: &mut HandshakeState, message: &[u8]) -> Result<(), snow::Error> {
     state.read_message(message, &mut [0; 128]).map(drop)
 }
 
-fn open<R>(state: HandshakeState, intake: Intake<R>) -> Result<Channel<R>, NoiseError> {
+fn open<R>(
+    state: HandshakeState,
+    intake: Intake<R>,
+    cookie: &CookieKey,
+) -> Result<Channel<R>, NoiseError> {
     let unfinished = || NoiseError::Malformed("unfinished");
     let peer = state.get_remote_static().and_then(|key| key.try_into().ok());
     let peer = NodeKey(peer.ok_or_else(unfinished)?);
@@ -301,6 +292,7 @@ fn open<R>(state: HandshakeState, intake: Intake<R>) -> Result<Channel<R>, Noise
         sealer: Sealer { transport: Arc::clone(&transport), next: 0 },
         opener: Opener { transport, next: 0, intake, message: BytesMut::new() },
         peer,
+        cookie: cookie.clone(),
     })
 }
 

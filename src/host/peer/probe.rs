@@ -10,7 +10,8 @@ use futures_util::FutureExt as _;
 use openraft_rt::AsyncRuntime;
 use zeroize::Zeroizing;
 
-use super::noise::{self, CookieKey, Credentials, Identity};
+use super::noise::{self, Credentials, Identity};
+use crate::cookie_key::CookieKey;
 use crate::message::peer::{Answer, Ask, Frame, Greeting, Hello, Tell, decode, encode};
 use crate::net::{Reader, Writer};
 
@@ -71,6 +72,7 @@ fn build<R: AsyncRuntime>(ask: Ask) {
         | Ask::Invite { .. }
         | Ask::MayJoin
         | Ask::Lags
+        | Ask::Cookie(_)
         | Ask::Recall => {}
     }
 }
@@ -84,7 +86,7 @@ pub fn knock(said: &[u8], piece: usize) -> (Vec<u8>, bool) {
     let heard = Arc::new(Mutex::new(Vec::new()));
     let identity = Identity::new(Zeroizing::new([5; 32]));
     let cookie = CookieKey::new([6; 32]);
-    let credentials = Credentials { identity: &identity, cookie: &cookie, seed: [7; 32] };
+    let credentials = Credentials { identity: &identity, cookie, other: None, seed: [7; 32] };
     let mut writer = Heard(Arc::clone(&heard));
     let channel = noise::respond(Said(pieces), &mut writer, &credentials).now_or_never();
     let let_in = channel.expect("nothing here waits").is_ok();

@@ -180,6 +180,7 @@ fn strange<R: AsyncRuntime>(answer: &Answer) -> RPCError<TypeConfig<R>> {
         | Answer::Lags(_)
         | Answer::Alive(_)
         | Answer::Recalled(_)
+        | Answer::Cookie(_)
         | Answer::RowsLacking { .. } => RPCError::Network(NetworkError::from_string(text)),
     }
 }

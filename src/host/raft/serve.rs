@@ -105,6 +105,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             | Ask::Invite { .. }
             | Ask::MayJoin
             | Ask::Lags
+            | Ask::Cookie(_)
             | Ask::Recall => return None,
         })
     }

@@ -82,6 +82,7 @@ impl Operation {
                 | Self::GetCluster
                 | Self::GetPartitions
                 | Self::GetDiscovery
+                | Self::GetUpgrade
                 | Self::ListMqttClients(_)
                 | Self::KickMqttClient(..)
                 | Self::ListRoutes(_)
@@ -352,6 +353,12 @@ pub enum Operation {
     GetDiscovery,
     /// Let a node that has left its cluster take part in discovery again.
     EnableDiscovery,
+    /// Show how far an upgrade is.
+    GetUpgrade,
+    /// Raise the feature level of the log to the one that all members know.
+    FinishUpgrade,
+    /// Change the cookie of all members.
+    RotateCookie(cluster::rotation::Order),
     /// List the MQTT clients of all nodes.
     ListMqttClients(ListQuery),
     /// Disconnect the MQTT client with this user name and this client identifier.
@@ -489,6 +496,10 @@ pub enum Outcome {
     Partitions(Box<PartitionInfo>),
     /// The answer to [`Operation::GetDiscovery`].
     Discovery(Box<DiscoveryInfo>),
+    /// The answer to [`Operation::GetUpgrade`] and [`Operation::FinishUpgrade`].
+    Upgrade(super::wire::UpgradeInfo),
+    /// The answer to [`Operation::RotateCookie`].
+    CookieRotation(super::wire::CookieRotation),
     /// The answer to [`Operation::ListMqttClients`] and [`Operation::KickMqttClient`].
     MqttClients(MqttClients),
     /// The answer to [`Operation::ListMqttSessions`].

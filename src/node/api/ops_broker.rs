@@ -10,6 +10,7 @@ use store::{ClientSession, Command, MqttRule, client_id_in};
 use super::desk::{Answer, Desk, PAGE_MAX, denied, holds, missing, page};
 use super::error::ApiError;
 use super::operation::{Operation, Outcome};
+use super::ops_node::unfinished_upgrade;
 use super::wire::{List, ListQuery, MqttSession, MqttUser};
 use crate::broker::Query;
 use crate::hashes::KnownHash;
@@ -44,7 +45,7 @@ impl Desk<'_> {
         if self.view.state.feature_level() >= BROKER_LEVEL {
             return Ok(());
         }
-        Err(ApiError::Conflict("a member has an older version of Tern: upgrade it first".into()))
+        Err(unfinished_upgrade())
     }
 
     fn ask_broker(&self, query: Query) -> Result<Answer, ApiError> {

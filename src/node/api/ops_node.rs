@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use lorawan::{DevEui, GatewayEui};
+use store::levels::FINISH_FIRST;
 use store::limits::{MEMBERS_MAX, RETURN_LEVEL};
 use store::{Command, ShareStrategy};
 
@@ -21,6 +22,11 @@ const EVENTS_MAX: u32 = 1_000;
 /// Minimum number of characters in the passphrase of a backup. Anyone who has the backup file can
 /// try many passphrases.
 const PASSPHRASE_MIN: usize = 8;
+
+/// Returns the refusal of a change that an older version of Tern could not read.
+pub(super) fn unfinished_upgrade() -> ApiError {
+    ApiError::Conflict(format!("this is switched off until an upgrade is finished: {FINISH_FIRST}"))
+}
 
 impl Desk<'_> {
     /// Returns the tenants whose events and live-view lines the caller can see.
@@ -171,8 +177,7 @@ impl Desk<'_> {
         }
         // An older version of Tern stops at a log entry that it cannot read.
         if self.view.state.feature_level() < RETURN_LEVEL {
-            let text = "a member has an older version of Tern: upgrade it first";
-            return Err(ApiError::Conflict(text.to_owned()));
+            return Err(unfinished_upgrade());
         }
         Answer::one(Command::SetClusterSettings(now))
     }

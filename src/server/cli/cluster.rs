@@ -3,7 +3,6 @@
 //! The results and the status are worded like those of EMQX's `emqx_ctl cluster`. Scripts written
 //! for EMQX thus also work with Tern.
 
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
@@ -11,10 +10,10 @@ use cluster::join::{JOINED, LEFT, REMOVED};
 use serde_json::{Value, json};
 
 use super::client::{CliError, Client};
+use super::cookie::CookieCommand;
+use super::netsplit;
 use super::print::{Out, clean, table};
-use super::{Common, netsplit};
-use crate::data::DataFolder;
-use crate::world::draw;
+use super::upgrade::{self, UpgradeCommand};
 
 /// Longest time that a command waits for a node to restart.
 const RESTART_MAX: Duration = Duration::from_secs(30);
@@ -82,17 +81,17 @@ pub(super) enum ClusterCommand {
         #[arg(long)]
         shared_strategy: Option<String>,
     },
-    /// Show where the cluster's cookie is, and how to copy it to another machine.
+    /// Show how far an upgrade to a new version is, or finish it.
+    #[command(after_help = upgrade::HELP)]
+    Upgrade {
+        #[command(subcommand)]
+        command: Option<UpgradeCommand>,
+    },
+    /// Show where the cluster's cookie is and how to copy it to another machine, or change it.
     Cookie {
         #[command(subcommand)]
         command: Option<CookieCommand>,
     },
-}
-
-#[derive(Debug, Subcommand)]
-pub(super) enum CookieCommand {
-    /// Generate a new cookie and print it; nothing else changes.
-    New,
 }
 
 /// Runs the `tern cluster` commands that need a server.
@@ -138,6 +137,7 @@ pub(super) fn cluster(command: ClusterCommand, client: &Client, out: &Out) -> Re
                 "sharedStrategy": shared_strategy});
             netsplit::set(&change, client, out)
         }
+        ClusterCommand::Upgrade { command } => upgrade::upgrade(command.as_ref(), client, out),
         ClusterCommand::Cookie { .. } => Ok(()),
     }
 }
@@ -414,58 +414,6 @@ fn members(info: &Value, detailed: bool) -> Vec<String> {
         columns.push(("HERE", "/here"));
     }
     table(&columns, &all)
-}
-
-/// Shows where the cookie of the cluster is stored, or generates a new one.
-pub(super) fn cookie(
-    command: Option<&CookieCommand>,
-    common: &Common,
-    out: &Out,
-) -> Result<(), CliError> {
-    if let Some(CookieCommand::New) = command {
-        let cookie = cluster::cookie::cookie_from_random(draw());
-        if out.json {
-            return out.line(&json!({"cookie": cookie}).to_string());
-        }
-        out.line(&cookie)?;
-        eprintln!(
-            "Give it to every node before its first start: as TERN_CLUSTER__COOKIE, or as the file \
-             cluster.cookie (mode 600) in its data folder. A running cluster keeps the one it has."
-        );
-        return Ok(());
-    }
-    let folder = folder_of(common)?;
-    let path = folder.cookie_file();
-    let text = |why: std::io::Error| CliError::File { path: path.clone(), why: why.to_string() };
-    let is_there = path.try_exists().map_err(text)?;
-    let shown = path.display();
-    if out.json {
-        return out.line(&json!({"path": shown.to_string(), "exists": is_there}).to_string());
-    }
-    if !is_there {
-        return out.line(&format!(
-            "there is no cookie at {shown} yet. The first start makes one, or takes \
-             TERN_CLUSTER__COOKIE. All nodes of a cluster need the same cookie"
-        ));
-    }
-    out.line(&shown.to_string())?;
-    out.line(
-        "all nodes of the cluster need this file. To copy it to a machine before its first start:",
-    )?;
-    out.line(&format!("  ssh HOST install -d -m 700 {}", folder.path().display()))?;
-    out.line(&format!("  scp -p {shown} HOST:{shown}"))
-}
-
-fn folder_of(common: &Common) -> Result<DataFolder, CliError> {
-    let usual = [Path::new("tern-data"), Path::new("/var/lib/tern")];
-    let state = std::env::var_os("STATE_DIRECTORY").map(PathBuf::from);
-    let found = common.data.clone().or(state);
-    let found = found.or_else(|| usual.into_iter().find(|path| path.exists()).map(Path::to_owned));
-    let Some(path) = found.filter(|path| path.exists()) else {
-        let text = "no data folder here: say where it is with --data DIR, on the node's own host";
-        return Err(CliError::Usage(text.to_owned()));
-    };
-    DataFolder::open(&path).map_err(|error| CliError::Usage(error.to_string()))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ mod account;
 mod backup;
 pub(crate) mod client;
 mod cluster;
+mod cookie;
 mod delete;
 mod device;
 mod discovery;
@@ -20,6 +21,7 @@ mod print;
 mod remote;
 mod serve;
 mod teach;
+mod upgrade;
 mod width;
 
 use std::path::PathBuf;
@@ -207,7 +209,7 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
             return backup::verify(&command, &out).map(|()| ok());
         }
         Command::Cluster(cluster::ClusterCommand::Cookie { command }) => {
-            return cluster::cookie(command.as_ref(), &common, &out).map(|()| ok());
+            return cookie::cookie(command.as_ref(), &common, &out).map(|()| ok());
         }
         Command::Watch(_)
         | Command::Tenant(_)

@@ -24,6 +24,7 @@ mod table;
 mod table_cluster;
 mod table_mqtt;
 mod table_own;
+mod table_upgrade;
 
 pub(crate) use json::camel_object;
 pub use listen::{HttpError, HttpServer, HttpSettings};

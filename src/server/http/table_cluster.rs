@@ -96,6 +96,7 @@ pub(super) fn cluster_routes() -> Vec<Route> {
     routes.extend(views());
     routes.extend(members());
     routes.extend(discovery());
+    routes.extend(super::table_upgrade::upgrade_routes());
     routes
 }
 

@@ -102,8 +102,7 @@ impl State {
     /// Checks all devices of an import. The tenants' device limits apply to the import as a whole.
     fn check_import(&self, devices: &[ImportedDevice]) -> Result<(), Refusal> {
         if self.core.feature_level < IMPORT_LEVEL {
-            let text = format!("this needs feature level {IMPORT_LEVEL}: upgrade every node");
-            return Err(Refusal::Invalid(text));
+            return Err(crate::levels::lacking(IMPORT_LEVEL));
         }
         if devices.len() > IMPORT_DEVICES_MAX {
             let text = format!("{} devices, at most {IMPORT_DEVICES_MAX} at once", devices.len());

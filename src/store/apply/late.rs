@@ -33,8 +33,7 @@ impl State {
 
     pub(super) fn settle(&mut self, node: NodeId, index: u64) -> Decision {
         if self.core.feature_level < LATE_LEVEL {
-            let text = format!("this needs feature level {LATE_LEVEL}: upgrade every node");
-            return Err(Refusal::Invalid(text));
+            return Err(crate::levels::lacking(LATE_LEVEL));
         }
         let Some(member) = self.members.get(&node).filter(|member| member.is_live()) else {
             return Err(Refusal::NotFound(format!("member {}", node.0)));

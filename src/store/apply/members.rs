@@ -121,8 +121,7 @@ impl State {
 
     pub(super) fn set_cluster_settings(&mut self, settings: ClusterSettings) -> Decision {
         if self.core.feature_level < RETURN_LEVEL {
-            let text = format!("this needs feature level {RETURN_LEVEL}: upgrade every node");
-            return Err(Refusal::Invalid(text));
+            return Err(crate::levels::lacking(RETURN_LEVEL));
         }
         self.core.settings = Some(settings);
         Ok(Reply::Done)

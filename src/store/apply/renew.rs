@@ -20,7 +20,7 @@ use super::{Applied, Decision};
 use crate::limits::{CLOCKS_LEVEL, FEATURE_LEVEL};
 use crate::model::Device;
 use crate::state::{Cluster, Parent, RetiredNumbers};
-use crate::{Event, EventRow, Id, Member, Refusal, Reply, State};
+use crate::{Event, EventRow, Id, Member, Reply, State};
 
 /// Minimum number of values that each downlink counter skips. A device that got more downlinks than
 /// this without a record must join again.
@@ -196,8 +196,7 @@ impl State {
     /// Skips values of all devices, unless that was done for this copy or a newer one.
     pub(super) fn skip_numbers(&mut self, copied_at: WallTime) -> Decision {
         if self.core.feature_level < CLOCKS_LEVEL {
-            let text = format!("this needs feature level {CLOCKS_LEVEL}: upgrade every node");
-            return Err(Refusal::Invalid(text));
+            return Err(crate::levels::lacking(CLOCKS_LEVEL));
         }
         if self.core.copied_at >= Some(copied_at) {
             return Ok(Reply::Done);

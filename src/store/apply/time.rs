@@ -9,7 +9,7 @@ use super::Decision;
 use crate::event_log::Clocks;
 use crate::limits::CLOCKS_LEVEL;
 use crate::model::{Device, ItemState};
-use crate::{Refusal, Reply, State};
+use crate::{Reply, State};
 
 impl State {
     /// Returns the current state time and leader ticks.
@@ -20,8 +20,7 @@ impl State {
 
     pub(super) fn set_time_back(&mut self, to: WallTime) -> Decision {
         if self.core.feature_level < CLOCKS_LEVEL {
-            let text = format!("this needs feature level {CLOCKS_LEVEL}: upgrade every node");
-            return Err(Refusal::Invalid(text));
+            return Err(crate::levels::lacking(CLOCKS_LEVEL));
         }
         if to >= self.core.now {
             return Ok(Reply::Done);

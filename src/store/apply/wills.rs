@@ -26,8 +26,7 @@ impl State {
 
     pub(super) fn need_broker_level(&self) -> Result<(), Refusal> {
         if self.core.feature_level < BROKER_LEVEL {
-            let text = format!("this needs feature level {BROKER_LEVEL}: upgrade every node");
-            return Err(Refusal::Invalid(text));
+            return Err(crate::levels::lacking(BROKER_LEVEL));
         }
         Ok(())
     }

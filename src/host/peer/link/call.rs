@@ -126,7 +126,7 @@ impl<W: World> Shared<W> {
             let credentials = self.peers.credentials();
             noise::initiate(reader, &mut writer, &credentials).await.map_err(noise)?
         };
-        let Channel { mut sealer, mut opener, peer } = channel;
+        let Channel { mut sealer, mut opener, peer, .. } = channel;
         // Greet even an unexpected node, because its greeting contains its current address.
         let is_meant = self.whom.key().is_none_or(|expected| expected == peer);
         let greeting = self.greetings.fetch_add(1, Ordering::Relaxed);

@@ -20,6 +20,7 @@ mod node;
 mod profile;
 mod schema;
 mod tenant;
+mod upgrade;
 
 pub use account::{
     ApiKey, ApiKeyCreated, LoginToken, MqttUser, MqttUserCreated, NewPassword, NewUser, Profile,
@@ -52,6 +53,7 @@ pub use profile::{DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Me
 pub use tenant::{
     Tenant, TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,
 };
+pub use upgrade::{CookieRotation, MemberLevel, RotationPhase, UpgradeInfo};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -68,7 +68,8 @@ pub(super) const REQUESTS: [(&str, &str); 18] = [
 ];
 
 /// Example bodies of the requests that change the membership of a cluster.
-pub(super) const MEMBERS: [(&str, &str); 5] = [
+pub(super) const MEMBERS: [(&str, &str); 6] = [
+    ("/api/v1/cluster/cookie/rotate", r#"{"until": "accept", "force": false}"#),
     ("/api/v1/cluster/join", r#"{"node": "n1@10.0.0.11"}"#),
     ("/api/v1/cluster/remove", r#"{"node": "n3@10.0.0.13"}"#),
     ("/api/v1/cluster/recover", r#"{"acceptDataLoss": true}"#),
@@ -97,6 +98,13 @@ pub(super) const ANSWERS: &[(&str, &str)] = &[
     ("coordinator", r#""n1@10.0.0.11""#),
     ("majority", r#"["n1@10.0.0.11", "n2@10.0.0.12"]"#),
     ("minMembers", "2"),
+    ("featureLevel", "8"),
+    ("finished", "true"),
+    ("nextStep", "null"),
+    ("switchedOff", "[]"),
+    ("reached", r#"["n1@10.0.0.11", "n2@10.0.0.12"]"#),
+    ("leftBehind", "[]"),
+    ("outdatedSettings", "[]"),
     ("partitioned", "true"),
     ("reporter", r#""n1@10.0.0.11""#),
     ("cluster.since", r#""2026-11-20T12:00:00Z""#),
@@ -202,6 +210,14 @@ pub(super) const ANSWERS: &[(&str, &str)] = &[
 
 /// The name, the kind and the meaning of fields that belong to no Rust type of the API.
 pub(super) const FIELDS: &[(&str, &str, &str)] = &[
+    ("cookie", "text", "The new cookie. If absent, a begun rotation goes on, or one is drawn."),
+    (
+        "until",
+        "text",
+        "The last phase: `accept`, `use` or `drop`; all three if absent. With `use` and `drop` no \
+         cookie is drawn.",
+    ),
+    ("force", "true or false", "Whether to go on without the members that are away."),
     ("acceptDataLoss", "true or false", "Must be true: what only the lost nodes knew is gone."),
     ("confirm", "true or false", "Must be true: the data of the other node is set aside."),
     ("discardLocal", "true or false", "The devices of this node may be set aside."),

@@ -1,0 +1,105 @@
+//! Tests rotations that break off or run at the same time, and starts with an outdated cookie.
+
+use proptest::prelude::*;
+
+use super::*;
+
+const ALL: Order = Order { cookie: None, until: None, force: false };
+
+fn cookie(text: &str) -> Cookie {
+    Cookie::new(text)
+}
+
+fn rings() -> Vec<Ring> {
+    vec![Ring::new(cookie("old")); 3]
+}
+
+fn parties(rings: &[Ring]) -> Vec<Party> {
+    let party = |(number, ring): (u8, &Ring)| Party {
+        name: format!("n{number}"),
+        votes: true,
+        seen: Seen::Reports(ring.report(None)),
+    };
+    (1..).zip(rings).map(party).collect()
+}
+
+fn carry_out(rings: &mut [Ring], order: &Order, drawn: &str) {
+    for (index, step) in plan(order, &parties(rings), cookie(drawn)).unwrap().steps {
+        rings[index].take(&step).unwrap();
+    }
+}
+
+fn all_can_talk(rings: &[Ring]) -> bool {
+    let accepts = |ring: &Ring, cookie| ring.current() == cookie || ring.other() == Some(cookie);
+    rings.iter().all(|caller| rings.iter().all(|ring| accepts(ring, caller.current())))
+}
+
+proptest! {
+    /// Three operators rotate at any time, and each may break off at any step.
+    #[test]
+    fn members_can_talk_at_every_step_and_a_repeat_finishes(
+        turns in prop::collection::vec((0..3_usize, 0..12_u8), 0..90),
+    ) {
+        let mut rings = rings();
+        let mut plans: [Vec<(usize, Step)>; 3] = Default::default();
+        for (number, (operator, choice)) in turns.into_iter().enumerate() {
+            let steps = &mut plans[operator];
+            match steps.pop().filter(|_| choice > 0) {
+                Some((index, step)) if rings[index].take(&step).is_ok() => {}
+                Some(_) => steps.clear(),
+                None => {
+                    let new = cookie(&number.to_string());
+                    let order = Order { cookie: (operator == 0).then(|| new.clone()), ..ALL };
+                    let planned = plan(&order, &parties(&rings), new);
+                    *steps = planned.map_or(Vec::new(), |plan| plan.steps);
+                    steps.reverse();
+                }
+            }
+            prop_assert!(all_can_talk(&rings));
+        }
+        carry_out(&mut rings, &ALL, "last");
+        prop_assert!(rings.iter().all(|ring| ring.other().is_none()));
+        prop_assert!(all_can_talk(&rings) && *rings[0].current() != cookie("old"));
+    }
+}
+
+#[test]
+fn a_rotation_names_the_members_that_stop_it() {
+    let refusal = |seen: [Option<Seen>; 3], force| {
+        let mut parties = parties(&rings());
+        for (party, seen) in parties.iter_mut().zip(seen) {
+            party.seen = seen.unwrap_or(party.seen.clone());
+        }
+        plan(&Order { force, ..ALL }, &parties, cookie("new")).map(|plan| plan.left_behind)
+    };
+    let (away, n3) = (|| Some(Seen::Away), || vec!["n3".to_owned()]);
+    assert_eq!(refusal([None, None, away()], false), Err(RotationRefusal::Away(n3())));
+    assert_eq!(refusal([None, None, away()], true), Ok(n3()));
+    assert!(matches!(refusal([None, away(), away()], true), Err(RotationRefusal::Minority(_))));
+    assert_eq!(refusal([None, None, Some(Seen::TooOld)], true), Err(RotationRefusal::TooOld(n3())));
+    let set = Seen::Reports(rings()[2].report(Some(&cookie("old"))));
+    assert_eq!(refusal([None, None, Some(set)], false), Err(RotationRefusal::Setting(n3())));
+}
+
+#[test]
+fn a_repeated_last_phase_begins_no_new_rotation() {
+    let mut rings = rings();
+    carry_out(&mut rings, &ALL, "new");
+    carry_out(&mut rings, &Order { until: Some(Phase::Drop), ..ALL }, "newer");
+    assert_eq!(*rings[0].current(), cookie("new"));
+}
+
+#[test]
+fn a_start_ignores_a_replaced_cookie_and_takes_an_unknown_one() {
+    let mut rings = rings();
+    carry_out(&mut rings, &ALL, "new");
+    carry_out(&mut rings, &Order { until: Some(Phase::Accept), ..ALL }, "newer");
+    let ring = &mut rings[0];
+    assert!(ring.starts_with(&cookie("old")) && *ring.current() == cookie("new"));
+    assert!(!ring.starts_with(&cookie("by hand")));
+    assert!(ring.starts_with(&cookie("newer")) && *ring.current() == cookie("newer"));
+    ring.import(cookie("imported"));
+    assert!(ring.starts_with(&cookie("a setting")) && ring.starts_with(&cookie("a setting")));
+    assert_eq!((ring.current(), ring.other()), (&cookie("imported"), None));
+    assert!(!ring.starts_with(&cookie("by hand")));
+}

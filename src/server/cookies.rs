@@ -1,0 +1,173 @@
+//! Keeps the cookies of a node in its data folder, during and after a rotation.
+//!
+//! The file `cookie.rotation` holds the node's [`Ring`]. It exists from the first rotation or
+//! import on, and is written before `cluster.cookie`. A crash between the two writes therefore
+//! leaves a replaced cookie in `cluster.cookie`, which the next start recognises and corrects.
+
+use std::io;
+use std::sync::{Mutex, PoisonError, RwLock};
+
+use cluster::cookie::judge_cookie;
+use cluster::rotation::{Cookie, Report, Ring, Stage, Step};
+use host::peer::CookieKeys;
+use zeroize::Zeroizing;
+
+use crate::data::{DataError, DataFolder, read_secret, write_secret};
+use crate::run::cookie_key;
+use crate::world::draw;
+
+/// Name of the file with the ring.
+const RING_FILE: &str = "cookie.rotation";
+
+/// The cookies of a running node.
+#[derive(Debug)]
+pub struct Cookies {
+    folder: DataFolder,
+    cluster_name: String,
+    /// The value of the setting `cluster.cookie`.
+    setting: Option<Cookie>,
+    ring: Mutex<Ring>,
+    /// The keys of the ring; `None` while the node has only the cookie with which it started. They
+    /// have a lock of their own, because links must not wait for a step's fsync.
+    keys: RwLock<Option<CookieKeys>>,
+}
+
+impl Cookies {
+    /// Finds the cookies with which a node starts. The caller must hold the lock of the storage.
+    ///
+    /// * `setting`: the value of the setting `cluster.cookie`.
+    /// * Errors: a file cannot be read or written, or the cookie is easy to guess.
+    pub fn open(
+        folder: DataFolder,
+        setting: Option<&str>,
+        cluster_name: &str,
+    ) -> Result<Self, DataError> {
+        let setting = setting.map(Cookie::new);
+        let given = given(&folder, setting.as_ref())?;
+        let ring = match read(&folder)? {
+            Some(stored) => resume(&folder, stored, given, setting.is_some())?,
+            None => Ring::new(given),
+        };
+        let keys = RwLock::new(ring.other().map(|_| keys_of(&ring, cluster_name)));
+        let (cluster_name, ring) = (cluster_name.to_owned(), Mutex::new(ring));
+        Ok(Self { folder, cluster_name, setting, ring, keys })
+    }
+
+    /// Returns the cookie with which the node calls other nodes.
+    pub fn current(&self) -> Zeroizing<String> {
+        let ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
+        Zeroizing::new(ring.current().expose().to_owned())
+    }
+
+    /// See [`host::world::World::cookie_keys`].
+    pub fn keys(&self) -> Option<CookieKeys> {
+        self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Takes a step of a rotation. The call blocks until the step is on the disk.
+    ///
+    /// * Errors: the reason as text for an operator.
+    pub fn turn(&self, step: &Step) -> Result<Report, String> {
+        if let Step::Accept { new, .. } = step {
+            judge_cookie(new.expose()).map_err(|why| why.to_string())?;
+        }
+        let mut ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turned = ring.clone();
+        turned.take(step).map_err(|why| why.to_string())?;
+        let report = turned.report(self.setting.as_ref());
+        if turned != *ring {
+            write(&self.folder, &turned).map_err(|error| error.to_string())?;
+            let keys = keys_of(&turned, &self.cluster_name);
+            *self.keys.write().unwrap_or_else(PoisonError::into_inner) = Some(keys);
+            *ring = turned;
+            match report.stage {
+                Stage::Accepts(_) => tracing::info!("this node accepts a new cookie, too"),
+                Stage::Uses(_) => tracing::info!("this node uses the new cookie"),
+                Stage::Settled => tracing::info!("this node accepts only one cookie again"),
+            }
+        }
+        Ok(report)
+    }
+}
+
+/// Returns the cookie that a node with this folder and this setting uses, for a backup.
+///
+/// * Errors: a file cannot be read.
+pub fn current(folder: &DataFolder, setting: Option<&str>) -> Result<Zeroizing<String>, DataError> {
+    let given = given(folder, setting.map(Cookie::new).as_ref())?;
+    let ring = read(folder)?.and_then(|mut ring| ring.starts_with(&given).then_some(ring));
+    Ok(Zeroizing::new(ring.as_ref().map_or(&given, Ring::current).expose().to_owned()))
+}
+
+/// Stores the cookie that a node uses from its next start on, whatever its setting says.
+///
+/// * Errors: a file cannot be read or written.
+pub fn import(folder: &DataFolder, cookie: Cookie) -> Result<(), DataError> {
+    let mut ring = read(folder)?.unwrap_or_else(|| Ring::new(cookie.clone()));
+    ring.import(cookie);
+    write(folder, &ring)
+}
+
+/// Returns the cookie of the setting, or else the one in the file `cluster.cookie`.
+fn given(folder: &DataFolder, setting: Option<&Cookie>) -> Result<Cookie, DataError> {
+    match setting {
+        Some(setting) => Ok(setting.clone()),
+        None => Ok(Cookie::new(&folder.cookie(draw)?)),
+    }
+}
+
+/// Decides between the stored ring and the cookie that the node is given at its start.
+fn resume(
+    folder: &DataFolder,
+    stored: Ring,
+    given: Cookie,
+    is_setting: bool,
+) -> Result<Ring, DataError> {
+    let source = if is_setting { "the setting cluster.cookie" } else { "the file cluster.cookie" };
+    let mut ring = stored.clone();
+    if !ring.starts_with(&given) {
+        tracing::warn!(
+            "{source} has another cookie than the last rotation has left: this node uses it, and \
+             reaches only nodes that have it, too"
+        );
+        // The stored ring stays, so that the operator can correct a mistake.
+        return Ok(Ring::new(given));
+    }
+    let is_replaced = *ring.current() != given;
+    if is_replaced {
+        tracing::warn!(
+            "{source} has a cookie that a rotation has replaced: this node uses the new one from \
+             its data folder. A node with an empty data folder needs the new one, too"
+        );
+    }
+    if ring != stored || (is_replaced && !is_setting) {
+        write(folder, &ring)?;
+    }
+    Ok(ring)
+}
+
+fn keys_of(ring: &Ring, cluster_name: &str) -> CookieKeys {
+    let key = |cookie: &Cookie| cookie_key(cookie.expose(), cluster_name);
+    CookieKeys { current: key(ring.current()), other: ring.other().map(key) }
+}
+
+fn read(folder: &DataFolder) -> Result<Option<Ring>, DataError> {
+    let path = folder.path().join(RING_FILE);
+    let damaged = |_| {
+        io::Error::other(
+            "this file is damaged: delete it, then give the node its cluster's cookie with `tern \
+             cluster cookie import`",
+        )
+    };
+    let decode = |bytes: Zeroizing<Vec<u8>>| Ring::from_bytes(&bytes).ok_or(()).map_err(damaged);
+    let ring = read_secret(&path).and_then(|bytes| bytes.map(decode).transpose());
+    ring.map_err(|source| DataError::File { path, source })
+}
+
+fn write(folder: &DataFolder, ring: &Ring) -> Result<(), DataError> {
+    let line = Zeroizing::new(format!("{}\n", ring.current().expose()).into_bytes());
+    let files = [(folder.path().join(RING_FILE), ring.to_bytes()), (folder.cookie_file(), line)];
+    files.into_iter().try_for_each(|(path, bytes)| {
+        write_secret(&path, &bytes).map_err(|source| DataError::File { path, source })
+    })
+}

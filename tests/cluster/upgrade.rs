@@ -1,0 +1,312 @@
+//! Tests the released version and today's build in one cluster under load: up to the new version,
+//! back to the old one, up again, and the finish.
+//!
+//! The released version answers on the RF chain of the uplink, on which these gateways cannot send.
+//! Its downlinks therefore count as missing in the printed figures.
+//!
+//! * `TERN_OLD`: path of the released program, which `deploy/soak.sh` builds.
+//! * `TERN_RELEASE`: path of a release build that the tests run instead of the debug build.
+//!
+//! An uplink is *lost* if a node has acknowledged it to a gateway and it is missing in the event
+//! log of any node. It is *doubled* if an event log has it twice. No lost uplink is excused. The
+//! subscriber must get every event. MQTT repeats some after a reconnect, under the same id.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use mqtt::{ClientConfig, Qos, Version};
+use serde_json::{Value, json};
+use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
+use tests::balancer::{Balancer, Target};
+use tests::fleet::{FleetConfig, Uplink};
+use tests::talker::Talker;
+use tests::{Tern, eventually};
+
+use super::kills::{Stage, identity, number};
+use super::{SOON, members_are, name, prepared, refused, reproduce};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Leader {
+    First,
+    Last,
+}
+
+/// How the uplinks reach the nodes. The released version loses the frames in its memory at SIGTERM.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    /// Each uplink reaches one node through a balancer. Before its stop, an old node is taken out
+    /// of the balancer and drained.
+    Balancer,
+    /// Each uplink reaches gateways of two nodes. Nodes are stopped with SIGTERM alone.
+    TwoGateways,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Build {
+    Old,
+    New,
+}
+
+impl Build {
+    fn path(self) -> PathBuf {
+        let new = || env!("CARGO_BIN_EXE_tern-under-test").into();
+        match self {
+            Self::Old => std::env::var_os("TERN_OLD").expect("TERN_OLD is set").into(),
+            Self::New => std::env::var_os("TERN_RELEASE").map_or_else(new, PathBuf::from),
+        }
+    }
+}
+
+struct Rolling {
+    stage: Stage,
+    builds: [Build; 3],
+    leader: Leader,
+    rate: u32,
+    devices: u32,
+    /// Number of events that the subscriber has got again.
+    repeats: Arc<AtomicU32>,
+    balancer: Option<Balancer>,
+}
+
+impl Rolling {
+    /// Founds a cluster of the released version, and starts the load.
+    fn begin(leader: Leader, way: Way) -> Self {
+        let mut nodes = [1, 2, 3].map(prepared);
+        nodes.iter_mut().for_each(|node| node.use_binary(&Build::Old.path()));
+        let nodes = Vec::from(super::joined(nodes));
+        let target = |node: &Tern| Target { udp: node.udp(), http: node.http() };
+        let balancer = (way == Way::Balancer).then(|| {
+            Balancer::start(([127, 0, 0, 1], 0).into(), nodes.iter().map(target).collect())
+        });
+        let rate = number("TERN_RATE", 50);
+        let (places, gateways_each, copies) = match &balancer {
+            Some(balancer) => {
+                eventually("the nodes are known", SOON, || (balancer.ready() == 3).then_some(()));
+                (vec![balancer.address()], 6, 1)
+            }
+            None => (nodes.iter().map(Tern::udp).collect(), 2, 2),
+        };
+        let devices = 10 * rate + 1;
+        let config =
+            FleetConfig { nodes: places, gateways_each, copies, devices, rate, confirmed_each: 5 };
+        let repeats = Arc::new(AtomicU32::new(0));
+        let (counter, mut seen) = (Arc::clone(&repeats), BTreeSet::new());
+        let stage = Stage::with_reader(nodes, config, move |event| {
+            let is_new =
+                event["deduplicationId"].as_str().is_none_or(|id| seen.insert(id.to_owned()));
+            counter.fetch_add(u32::from(!is_new), Ordering::Relaxed);
+            without_defaults(event);
+        });
+        stage.wait_delivered(rate);
+        Self { stage, builds: [Build::Old; 3], leader, rate, devices, repeats, balancer }
+    }
+
+    /// Stops the next node that does not run `build`, and returns its index.
+    fn stop_next(&mut self, build: Build) -> Option<usize> {
+        let leader = self.stage.leader(0);
+        let others = (0..3).filter(|node| self.builds[*node] != build);
+        let node = others.min_by_key(|node| (*node == leader) == (self.leader == Leader::Last))?;
+        if let Some(balancer) = self.balancer.as_ref().filter(|_| self.builds[node] == Build::Old) {
+            // After `tern drain`, the released version drops the frames that still reach it.
+            balancer.take_out(Some(node));
+            self.stage.wait_delivered(self.rate);
+            self.stage.nodes[node].ok(&["drain"]);
+            self.stage.wait_delivered(3 * self.rate);
+        }
+        self.stage.nodes[node].stop();
+        println!("n{} goes to {build:?}; n{} was the leader", node + 1, leader + 1);
+        Some(node)
+    }
+
+    fn start(&mut self, node: usize, build: Build) {
+        self.builds[node] = build;
+        self.stage.nodes[node].use_binary(&build.path());
+        self.stage.nodes[node].spawn();
+        // The node applies the whole log since its snapshot, which takes long on a busy machine.
+        eventually("the node is ready", 4 * SOON, || {
+            self.stage.nodes[node].get("/health/ready").filter(|(status, _)| *status == 200)
+        });
+        match &self.balancer {
+            Some(balancer) => balancer.take_out(None),
+            None => self.stage.fleet.back(node),
+        }
+        self.stage.wait_level(node);
+        self.stage.nodes.iter().for_each(|node| members_are(node, &[1, 2, 3]));
+        self.stage.wait_delivered(3 * self.rate);
+    }
+
+    fn roll(&mut self, build: Build) {
+        while let Some(node) = self.stop_next(build) {
+            self.start(node, build);
+            self.mixed_versions_refuse();
+        }
+    }
+
+    /// Checks that the finish and a rotation of the cookie name the old members.
+    fn mixed_versions_refuse(&self) {
+        let place = |build| self.builds.iter().position(|one| *one == build);
+        let (Some(new), Some(old)) = (place(Build::New), place(Build::Old)) else { return };
+        let old = name(u8::try_from(old + 1).unwrap());
+        for (command, reason) in
+            [(["upgrade", "finish"], "older"), (["cookie", "rotate"], "cannot")]
+        {
+            eventually("the refusal names the old member", SOON, || {
+                let said = refused(&self.stage.nodes[new], &["cluster", command[0], command[1]]);
+                (said.contains(&old) && said.contains(reason)).then_some(())
+            });
+        }
+    }
+
+    /// Takes the first node back. While it is away the other two make a snapshot, so the old
+    /// version gets one of the new version over the network, and later finds one on its disk.
+    fn go_back_to_a_snapshot(&mut self) {
+        let away = self.stop_next(Build::Old).unwrap();
+        let node = &self.stage.nodes[(away + 1) % 3];
+        // The log keeps 1,000 entries that a snapshot includes.
+        (0..30).for_each(|_| self.stage.wait_delivered(50));
+        use_what_is_new(node);
+        self.stage.wait_delivered(5 * self.rate);
+        self.start(away, Build::Old);
+        let log = self.stage.nodes[away].log();
+        assert!(log.contains("a snapshot is coming from the leader"), "{log}");
+    }
+
+    /// Finishes the upgrade, after which the old version refuses to run.
+    fn finish(&mut self) {
+        let node = &self.stage.nodes[0];
+        assert_eq!(node.json(&["cluster", "upgrade", "status"])["featureLevel"], RELEASED_LEVEL);
+        self.stage.nodes[2].stop();
+        eventually("the member is missed", SOON, || {
+            let status = self.stage.nodes[0].json(&["cluster", "upgrade", "status"]);
+            status["members"].as_array()?.iter().any(|one| one["running"] == false).then_some(())
+        });
+        let said = refused(&self.stage.nodes[0], &["cluster", "upgrade", "finish"]);
+        assert!(said.contains(&format!("no answer from {}", name(3))), "{said}");
+        self.start(2, Build::New);
+        let finished = self.stage.nodes[0].json(&["cluster", "upgrade", "finish"]);
+        assert_eq!(finished["featureLevel"], FEATURE_LEVEL);
+        self.stage.wait_delivered(3 * self.rate);
+        let node = &mut self.stage.nodes[2];
+        node.stop();
+        let before = node.log().len();
+        node.use_binary(&Build::Old.path());
+        node.spawn();
+        assert!(!node.ended(SOON).success());
+        let log = node.log().split_off(before);
+        assert!(log.contains("upgrade this node"), "{log}");
+        println!("the old version says: {}", log.lines().last().unwrap_or_default());
+        self.start(2, Build::New);
+    }
+
+    /// Counts how often the event log of a node has each uplink.
+    fn logged(&self, node: &Tern) -> BTreeMap<u32, u32> {
+        let (mut after, mut counts) = (0, BTreeMap::new());
+        loop {
+            let (_, page) =
+                node.call("GET", &format!("/api/v1/events?after={after}&limit=1000"), "");
+            let events = page["events"].as_array().cloned().unwrap_or_default();
+            let Some(last) = events.last() else { return counts };
+            after = last["sequence"].as_u64().unwrap();
+            for event in events.iter().filter(|event| event["event"] == "up") {
+                let (device, fcnt) = identity(&event["body"]);
+                *counts.entry(fcnt * self.devices + device).or_default() += 1;
+            }
+        }
+    }
+
+    fn close(self, title: &str) {
+        let uplinks = self.stage.fleet.ledger().uplinks.clone();
+        self.stage.wait_delivered(5 * self.rate);
+        self.stage.fleet.fall_silent();
+        let logs: Vec<_> = self.stage.nodes.iter().map(|node| self.logged(node)).collect();
+        let missing =
+            uplinks.iter().filter(|one| logs.iter().any(|log| !log.contains_key(&one.number)));
+        let (lost, untaken): (Vec<&_>, Vec<&_>) = missing.partition(|one| one.acked[0].is_some());
+        let doubled = logs.iter().flatten().filter(|(_, count)| **count > 1).count();
+        let forwarded = self.balancer.as_ref().map(Balancer::uplinks);
+        let is_unsent = |one: &&&Uplink| {
+            let tmst = u32::try_from(one.due.as_micros()).unwrap();
+            forwarded.as_ref().is_some_and(|all| !all.contains_key(&tmst))
+        };
+        println!(
+            "\n3 nodes, {title}\n  logs       of {} uplinks {} lost, {doubled} doubled; {} more \
+             were acknowledged by no node and have no event ({} of them found no ready node at \
+             the balancer); MQTT repeated {}",
+            uplinks.len(),
+            lost.len(),
+            untaken.len(),
+            untaken.iter().filter(is_unsent).count(),
+            self.repeats.load(Ordering::Relaxed)
+        );
+        assert!(lost.is_empty() && doubled == 0, "{:#?}", lost.first());
+        self.stage.close("the same run, as the subscriber and the gateways saw it");
+    }
+}
+
+/// Removes the fields with default values, which only the new version writes into an event.
+fn without_defaults(event: &mut Value) {
+    let defaults = [json!(false), json!(0), json!(""), json!({}), json!("CLASS_A")];
+    if let Value::Object(fields) = event {
+        fields.retain(|_, value| !defaults.contains(value));
+        fields.values_mut().for_each(without_defaults);
+    }
+}
+
+/// Does what the new version stores in new fields after the finish, and then writes enough for a
+/// snapshot.
+fn use_what_is_new(node: &Tern) {
+    let change = |path: &str, pointer: &str, value: Value| {
+        let mut object = node.call("GET", path, "").1;
+        *object.pointer_mut(pointer).unwrap() = value;
+        let (status, answer) = node.call("PUT", path, &object.to_string());
+        assert_eq!(status, 200, "{path}: {answer}");
+    };
+    change("/api/gateways/0016c001ff200000", "/gateway/location", json!({"latitude": 52.5}));
+    change("/api/device-profiles/load", "/deviceProfile/allowRoaming", json!(true));
+    let said = refused(node, &["mqtt-user", "add", "pumps", "--rule", "allow all plant/#"]);
+    assert!(said.contains("tern cluster upgrade finish"), "{said}");
+    let account = node.json(&["mqtt-user", "add", "writer", "--all", "--publish"]);
+    let config = ClientConfig::new(Version::V5, "writer")
+        .account("writer", account["password"].as_str().unwrap())
+        .persistent(3_600);
+    let mut writer = Talker::connect(node.mqtt(), &config);
+    writer.subscribe("notes/#", Qos::AtLeastOnce).unwrap();
+    writer.cause_a_snapshot();
+}
+
+fn there_and_back(leader: Leader, way: Way) {
+    let mut rolling = Rolling::begin(leader, way);
+    rolling.roll(Build::New);
+    if way == Way::Balancer {
+        rolling.go_back_to_a_snapshot();
+    }
+    rolling.roll(Build::Old);
+    rolling.roll(Build::New);
+    rolling.finish();
+    let title =
+        format!("old, new, old, new at {} uplinks/s: leader {leader:?}, {way:?}", rolling.rate);
+    rolling.close(&title);
+}
+
+#[test]
+#[ignore = "needs the released program: deploy/soak.sh builds it"]
+fn there_and_back_with_the_leader_first() {
+    reproduce("upgrade::there_and_back_with_the_leader_first");
+    there_and_back(Leader::First, Way::Balancer);
+}
+
+#[test]
+#[ignore = "needs the released program: deploy/soak.sh builds it"]
+fn there_and_back_with_the_leader_last() {
+    reproduce("upgrade::there_and_back_with_the_leader_last");
+    there_and_back(Leader::Last, Way::Balancer);
+}
+
+#[test]
+#[ignore = "needs the released program: deploy/soak.sh builds it"]
+fn there_and_back_without_a_drain() {
+    reproduce("upgrade::there_and_back_without_a_drain");
+    there_and_back(Leader::First, Way::TwoGateways);
+}
