@@ -104,7 +104,7 @@ fn announce<W: World>(peers: &Peers<W>, board: &Board, content: Option<&Content>
     let Hello { name, address, .. } = peers.hello();
     let has_others = content.is_some_and(|content| content.members > 1);
     let is_lasting = posture == Posture::InUse || posture == Posture::Empty && has_others;
-    let beacon_key = BeaconKey::new(peers.credentials().cookie.expose());
+    let beacon_key = BeaconKey::new(peers.cookies().current.expose());
     board.announce(Notice { key: peers.key(), name, address, posture, is_lasting, beacon_key });
 }
 

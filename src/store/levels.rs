@@ -2,7 +2,8 @@
 
 use crate::apply::IMPORT_LEVEL;
 use crate::limits::{
-    BROKER_LEVEL, CLOCKS_LEVEL, LATE_LEVEL, LOOKUP_LEVEL, RETURN_LEVEL, SESSIONS_LEVEL,
+    BROKER_LEVEL, CLOCKS_LEVEL, DISSOLVE_LEVEL, LATE_LEVEL, LOOKUP_LEVEL, RETURN_LEVEL,
+    SESSIONS_LEVEL,
 };
 
 /// What an operator must do before the cluster can use something of a higher feature level.
@@ -19,6 +20,7 @@ const FEATURES: &[(u32, &str)] = &[
     (LATE_LEVEL, "frames that a cut-off node has kept, if newer ones of the device came first"),
     (RETURN_LEVEL, "cluster.autoclean, `tern cluster set`, and longer queues of MQTT sessions"),
     (BROKER_LEVEL, "MQTT rules, imported passwords, shared subscriptions and stored wills"),
+    (DISSOLVE_LEVEL, "joining another cluster that discovery finds, while this one is empty"),
 ];
 
 /// Returns the features of this version that a cluster at the feature level `level` does not use.

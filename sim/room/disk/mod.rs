@@ -372,7 +372,7 @@ impl Disk {
     }
 
     /// Replaces the whole content of the disk by copies of the files in an image. Each copy gets a
-    /// new inode number, as it would from the command `cp`. Call this function only while no process
+    /// new inode number, as with the command `cp`. Call this function only while no process
     /// uses the disk. The call cancels all planned faults, except the power cut of
     /// [`Self::cut_at_write`].
     pub fn restore_copies(&self, image: &Image) {

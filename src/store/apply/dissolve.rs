@@ -4,6 +4,7 @@
 //! the log refuse the end. After the end, the log refuses every change.
 
 use super::Decision;
+use crate::levels::lacking;
 use crate::limits::DISSOLVE_LEVEL;
 use crate::{Command, Refusal, Reply, State};
 
@@ -40,7 +41,7 @@ impl State {
 
     pub(super) fn dissolve(&mut self, into: &str, members: u32) -> Decision {
         if self.core.feature_level < DISSOLVE_LEVEL {
-            return Err(Refusal::Invalid(format!("this needs feature level {DISSOLVE_LEVEL}")));
+            return Err(lacking(DISSOLVE_LEVEL));
         }
         // If this cluster has grown, the other cluster may have decided to join this one.
         if !self.is_unused() || u32::try_from(self.live_members().count()) != Ok(members) {
