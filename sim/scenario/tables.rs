@@ -30,7 +30,7 @@ pub struct Nodes {
     pub heal_by_reboot: bool,
     /// Whether the nodes divide the MQTT routes, as with `routing.mode = ring`.
     pub ring: bool,
-    /// Whether the nodes find each other by discovery that often answers wrongly, instead of a list.
+    /// Whether the nodes find each other by a discovery that often answers wrongly.
     pub discovery: bool,
 }
 

@@ -287,12 +287,23 @@ const fn file_of(what: Kept) -> &'static str {
     }
 }
 
+/// Whether Kubernetes has opened a secret file to the pod's own group. For a pod with `fsGroup`, it
+/// gives each file of a volume the mode 0660, and each folder the setgid bit.
+fn is_opened_by_mount(path: &Path, file: &fs::Metadata) -> bool {
+    let folder = path.parent().and_then(|folder| fs::metadata(folder).ok());
+    file.mode() & 0o777 == 0o660 && folder.is_some_and(|folder| folder.mode() & 0o2000 != 0)
+}
+
 /// Reads a file that only its owner can read. Returns `None` if the file does not exist.
 pub(crate) fn read_secret(path: &Path) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
     let mut file = match File::open(path) {
         Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other?,
     };
+    if is_opened_by_mount(path, &file.metadata()?) {
+        file.set_permissions(fs::Permissions::from_mode(0o600))?;
+        tracing::info!(file = %path.display(), "only its owner may read this file again");
+    }
     if file.metadata()?.permissions().mode() & 0o077 != 0 {
         let path = path.display();
         return Err(io::Error::other(format!("others may read {path}: chmod 600 {path}")));

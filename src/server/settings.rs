@@ -71,11 +71,7 @@ pub const NAMES: [(&str, &str, &str); 77] = [
         "",
         "host:port at which other nodes reach this one; if empty, node.host or the host in node.name",
     ),
-    (
-        "cluster.discovery",
-        "off",
-        "how a node without data finds others: off, static, mcast, dns, etcd or k8s",
-    ),
+    ("cluster.discovery", "off", "how nodes find each other: off, static, mcast, dns, etcd or k8s"),
     (
         "cluster.static.seeds",
         "",

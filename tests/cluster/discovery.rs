@@ -1,5 +1,5 @@
-//! Tests how nodes find each other: by a list, by multicast, by DNS and by etcd. The settings in the
-//! tests named `..guide..` are those that users of EMQX know.
+//! Tests how nodes find each other: by a list, by multicast, by DNS and by etcd. The tests with
+//! `guide` in their names use the settings that users of EMQX and eWallet know.
 //!
 //! `TERN_ROUNDS` sets how often the tests of first starts begin a new cluster.
 

@@ -29,7 +29,7 @@ impl Electorate {
     pub fn hash(&self) -> [u8; 32] {
         match self {
             Self::Seeds(list) => list.hash(),
-            Self::Expected(count) => Sha256::digest(format!("tern expects {count}")).into(),
+            Self::Expected(count) => Sha256::digest(format!("expected founders: {count}")).into(),
         }
     }
 

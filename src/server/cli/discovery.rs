@@ -42,7 +42,7 @@ fn lines(info: &Value) -> Vec<String> {
     let list = |name: &str| info[name].as_array().cloned().unwrap_or_default();
     let (kind, source) = (text(&info["kind"]), text(&info["source"]));
     let mut lines = vec![match (&*kind, info["enabled"] == true) {
-        ("off", _) => "discovery: off (see cluster.discovery in `tern serve --help`)".to_owned(),
+        ("off", _) => "discovery: off (the setting cluster.discovery turns it on)".to_owned(),
         (_, true) => format!("discovery: {kind} {source}"),
         (_, false) => format!("discovery: {kind} {source}, disabled"),
     }];
