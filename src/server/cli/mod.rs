@@ -13,6 +13,7 @@ mod events;
 mod frames;
 mod help;
 pub(crate) mod import;
+mod install;
 mod login;
 mod mqtt;
 mod netsplit;
@@ -168,6 +169,12 @@ enum Command {
     Restore(backup::RestoreArgs),
     /// Prepare to stop this node: gateways and clients turn to other nodes, and another one leads.
     Drain(account::DrainArgs),
+    /// Say whether the node is ready, also by the exit status; for containers and scripts.
+    Health(install::HealthArgs),
+    /// Print a script that lets a shell complete these commands.
+    Completions(install::CompletionsArgs),
+    /// Print a man page, or write all of them into a folder.
+    Man(install::ManArgs),
 }
 
 /// Runs the command line of this process.
@@ -204,6 +211,9 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
         Command::Version => return login::version(&common, &out),
         Command::Login(args) => return login::login(&args, &common, &out).map(|()| ok()),
         Command::Logout => return login::logout(&common, &out).map(|()| ok()),
+        Command::Health(args) => return install::health(&args, &common, &out),
+        Command::Completions(args) => return install::completions(&args, &out).map(|()| ok()),
+        Command::Man(args) => return install::man(&args, &out).map(|()| ok()),
         Command::Restore(args) => return backup::restore(&args, &common, &out).map(|()| ok()),
         Command::Backup(backup::BackupArgs { command: Some(command), .. }) => {
             return backup::verify(&command, &out).map(|()| ok());
@@ -257,6 +267,9 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
         | Command::Version
         | Command::Login(_)
         | Command::Restore(_)
+        | Command::Health(_)
+        | Command::Completions(_)
+        | Command::Man(_)
         | Command::Logout => Ok(()),
     }
     .map(|()| ok())

@@ -1,0 +1,126 @@
+//! Runs the commands that packages and containers need: `tern completions`, `tern man` and
+//! `tern health`. The completions and the man pages are made from the definitions of `--help`.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{Args, Command, CommandFactory as _};
+use clap_complete::Shell;
+use clap_mangen::Man;
+use serde_json::json;
+
+use super::client::{CliError, Client, Place};
+use super::print::{Out, clean};
+use super::{Cli, Common};
+
+const COMPLETIONS: &str = "\
+  tern completions bash > ~/.local/share/bash-completion/completions/tern
+  tern completions zsh > ~/.zfunc/_tern
+  tern completions fish > ~/.config/fish/completions/tern.fish
+The folder must exist, and zsh must have it in its fpath. New shells then complete commands and
+options.";
+
+const MAN: &str = "\
+  tern man | man -l -                       shows the main page
+  tern man device add | man -l -            shows the page of a command
+  tern man --dir ~/.local/share/man/man1    installs all pages";
+
+const HEALTH: &str = "\
+  tern health            status 0 if the node is ready, else 1
+  tern health --live     status 0 if the node answers at all
+Use --live for checks that restart the node: a restart does not help a node that waits for other
+nodes. No login is needed.";
+
+/// Arguments of `tern completions`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = COMPLETIONS)]
+pub(super) struct CompletionsArgs {
+    /// The shell that reads the script.
+    #[arg(ignore_case = true)]
+    shell: Shell,
+}
+
+/// Arguments of `tern man`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = MAN)]
+pub(super) struct ManArgs {
+    /// The command whose page is printed, like `device add`.
+    #[arg(value_name = "COMMAND")]
+    words: Vec<String>,
+    /// Write the pages of all commands into this folder.
+    #[arg(long, value_name = "DIR", conflicts_with = "words")]
+    dir: Option<PathBuf>,
+}
+
+/// Arguments of `tern health`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = HEALTH)]
+pub(super) struct HealthArgs {
+    /// Succeed if the node answers, even if it is not ready.
+    #[arg(long)]
+    live: bool,
+}
+
+/// Prints the script that lets a shell complete the commands of `tern`.
+pub(super) fn completions(args: &CompletionsArgs, out: &Out) -> Result<(), CliError> {
+    // The generator panics if it cannot write, so it does not get the standard output itself.
+    let mut script = Vec::new();
+    clap_complete::generate(args.shell, &mut Cli::command(), "tern", &mut script);
+    out.line(String::from_utf8_lossy(&script).trim_end())
+}
+
+/// Prints one man page, or writes all of them into a folder.
+pub(super) fn man(args: &ManArgs, out: &Out) -> Result<(), CliError> {
+    let mut root = Cli::command().disable_help_subcommand(true);
+    root.build();
+    if let Some(folder) = &args.dir {
+        let written = std::fs::create_dir_all(folder).and_then(|()| write_pages(&root, folder));
+        let count =
+            written.map_err(|why| CliError::File { path: folder.clone(), why: why.to_string() })?;
+        let text = format!("{count} pages written to {}", folder.display());
+        return out.done(&text, &json!({"pages": count}));
+    }
+    let command = args.words.iter().try_fold(&root, |command, word| {
+        command.find_subcommand(word).ok_or_else(|| {
+            let above = command.get_bin_name().unwrap_or("tern");
+            CliError::Usage(format!("`{above}` has no command `{word}`: see `{above} --help`"))
+        })
+    })?;
+    out.line(page(command).1.trim_end())
+}
+
+/// Returns the file name and the roff text of a command's page.
+fn page(command: &Command) -> (String, String) {
+    let source = concat!("Tern ", env!("CARGO_PKG_VERSION"));
+    // The generator drops an empty date, and the following fields would move into its place.
+    let man = Man::new(command.clone()).date(" ").source(source).manual("Tern manual");
+    let mut roff = Vec::new();
+    // Writing into memory does not fail.
+    let _ = man.render(&mut roff);
+    // The examples and tables are laid out already, so `.nf` tells roff to keep their lines.
+    let text = String::from_utf8_lossy(&roff).replace("\n.SH EXTRA\n", "\n.SH NOTES\n.nf\n");
+    (man.get_filename(), text)
+}
+
+/// Writes the pages of a command and of all its subcommands. Returns the number of pages.
+fn write_pages(command: &Command, folder: &Path) -> std::io::Result<usize> {
+    let (name, text) = page(command);
+    std::fs::write(folder.join(name), text)?;
+    let mut below = command.get_subcommands().filter(|below| !below.is_hide_set());
+    below.try_fold(1, |count, below| Ok(count + write_pages(below, folder)?))
+}
+
+/// Prints the state of a node. The exit status is 1 if the node is not healthy, as Docker expects.
+pub(super) fn health(args: &HealthArgs, common: &Common, out: &Out) -> Result<ExitCode, CliError> {
+    let health = Client::new(Place::find(common)?)?.get("/health/live")?;
+    let Some(state) = health["state"].as_str() else {
+        return Err(CliError::Usage("the server that answers is not Tern: check --url".to_owned()));
+    };
+    let text = match health["reason"].as_str() {
+        None | Some("") => state.to_owned(),
+        Some(reason) => format!("{state}: {reason}"),
+    };
+    // A closed output must not turn a failed check into a success.
+    let _ = out.done(&clean(&text), &health);
+    Ok(if args.live || health["ready"] == true { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
