@@ -16,13 +16,17 @@ FUZZ_TARGETS := phy_payload mac_commands semtech_udp mqtt_packet commands device
 # `sim-test` builds this program. `cargo sim` would compile its largest crate once more.
 SIM := target/madsim/sim/sim
 
-.PHONY: help demo test explore soak lint bench fuzz cases setup sim-test sim-bench unit busy ahead doc
+.PHONY: help demo deb test explore soak lint bench fuzz cases setup sim-test sim-bench unit busy ahead doc
 
 help: ## these lines
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
 
 demo: ## three nodes with simulated gateways and devices; the leader is killed; until Ctrl-C
 	cargo run --release --bin tern -- demo --nodes 3
+
+deb: ## the Debian package, in target/debian
+	cargo build --locked --release -p tern
+	@deploy/deb.sh $(or $(CARGO_TARGET_DIR),target)/release/tern target/debian
 
 # The linter compiles the programs that the tests run, so no crate is compiled for the linter alone.
 test: export RUSTC_WORKSPACE_WRAPPER := clippy-driver

@@ -12,6 +12,7 @@ declare -A needed=(
   [etcd]=etcd-server
   [etcdctl]=etcd-client
   [/usr/sbin/nft]=nftables
+  [dpkg-shlibdeps]=dpkg-dev
   [chromium]=chromium
 )
 missing=()

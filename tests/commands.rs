@@ -120,6 +120,7 @@ fn why_unbuilt(line: &str, page: &[Block]) -> Option<String> {
         }
         ("cargo", "install") => {
             word == "URL"
+                || root().join(word).join("main.rs").exists()
                 || text_of("src/server/Cargo.toml").contains(&format!("name = \"{word}\""))
         }
         ("cargo", "sim") => is_known_to_the_simulator(word, page),

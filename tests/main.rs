@@ -13,6 +13,7 @@ mod clients;
 mod cluster;
 mod commands;
 mod demo;
+mod deploy;
 mod doctor;
 mod fuzz_replay;
 mod gateway;

@@ -1,4 +1,4 @@
-//! Checks that each setting of the systemd unit in `deploy/` is in the right section. If a setting
+//! Checks that each setting of the systemd units in `deploy/` is in the right section. If a setting
 //! is in the wrong section, systemd ignores it and only prints a warning.
 //!
 //! Source: systemd.unit(5), systemd.service(5), systemd.exec(5).
@@ -24,14 +24,17 @@ const UNIT: [&str; 12] = [
 ];
 const INSTALL: [&str; 4] = ["WantedBy", "RequiredBy", "Alias", "Also"];
 
-fn unit() -> String {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/tern.service");
+/// The unit for a copied binary, and the unit of the Debian package.
+const UNITS: [&str; 2] = ["tern.service", "debian/tern.service"];
+
+fn unit(name: &str) -> String {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(name);
     std::fs::read_to_string(file).unwrap()
 }
 
 #[test]
 fn every_setting_stands_in_its_section() {
-    let (text, mut section, mut seen) = (unit(), "", 0);
+    let (text, mut section, mut seen) = (UNITS.map(unit).concat(), "", 0);
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if line.starts_with('[') {
             section = line;
@@ -50,17 +53,31 @@ fn every_setting_stands_in_its_section() {
 }
 
 #[test]
-fn systemd_takes_the_unit_without_a_word() {
+fn the_units_differ_only_in_program_settings_and_user() {
+    let own =
+        ["#", "Documentation=", "ExecStart=", "Environment=", "DynamicUser=", "User=", "Group="];
+    let [copied, packaged] = UNITS.map(|name| {
+        let is_common = |line: &&str| !own.iter().any(|begin| line.starts_with(begin));
+        unit(name).lines().filter(is_common).collect::<Vec<_>>().join("\n")
+    });
+    assert_eq!(copied, packaged);
+}
+
+#[test]
+fn systemd_takes_the_units_without_a_word() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("tern.service");
-    // `/usr/local/bin/tern` does not exist on the test machine, so the test uses the path of its
-    // own binary.
-    let unit = unit().replace("/usr/local/bin/tern", env!("CARGO_BIN_EXE_tern-under-test"));
-    std::fs::write(&file, unit).unwrap();
-    let Ok(verified) = Command::new("systemd-analyze").arg("verify").arg(&file).output() else {
-        println!("no systemd-analyze here: the sections alone were checked");
-        return;
-    };
-    let said = String::from_utf8_lossy(&verified.stderr);
-    assert!(verified.status.success() && !said.contains("tern.service"), "{said}");
+    for name in UNITS {
+        // Neither the program nor its man page is installed on the test machine.
+        let unit = unit(name).replace("/usr/local/bin/", "/usr/bin/");
+        let unit = unit.replace("/usr/bin/tern", env!("CARGO_BIN_EXE_tern-under-test"));
+        std::fs::write(&file, unit).unwrap();
+        let mut verify = Command::new("systemd-analyze");
+        let Ok(verified) = verify.args(["verify", "--man=no"]).arg(&file).output() else {
+            println!("no systemd-analyze here: the sections alone were checked");
+            return;
+        };
+        let said = String::from_utf8_lossy(&verified.stderr);
+        assert!(verified.status.success() && !said.contains("tern.service"), "{name}: {said}");
+    }
 }

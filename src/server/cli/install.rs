@@ -21,9 +21,10 @@ The folder must exist, and zsh must have it in its fpath. New shells then comple
 options.";
 
 const MAN: &str = "\
-  tern man | man -l -                       shows the main page
-  tern man device add | man -l -            shows the page of a command
-  tern man --dir ~/.local/share/man/man1    installs all pages";
+  tern man --dir ~/.local/share/man/man1    installs all pages
+  tern man > tern.1                         the main page
+  tern man device add > add.1               the page of a command
+`man ./tern.1` shows such a file.";
 
 const HEALTH: &str = "\
   tern health            status 0 if the node is ready, else 1

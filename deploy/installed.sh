@@ -1,0 +1,128 @@
+#!/usr/bin/env bash
+# Installs Tern in each way that docs/install.md names, and uses it. Needs root, the Debian packages
+# dpkg-dev, lintian, mmdebstrap and systemd-container, and apt's sources. It makes two release builds.
+#   deploy/installed.sh           all steps
+#   deploy/installed.sh STEP..    some of: folder, git, package
+# The step `git` installs the last commit. CARGO_TARGET_DIR is kept, and shortens the next run.
+set -Eeuo pipefail
+cd "$(dirname "$0")/.."
+tree=$PWD
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$tree/target}
+unset "${!TERN_@}"
+work=$(mktemp -d)
+machine=
+trap 'echo "line $LINENO fails: $BASH_COMMAND" >&2' ERR
+trap '[ -z "$machine" ] || { kill "$machine"; wait "$machine"; } || true; rm -rf "$work"' EXIT
+
+soon() { # command..
+  local end=$((SECONDS + 120))
+  until "$@" >/dev/null 2>&1; do
+    if [ "$SECONDS" -ge "$end" ]; then "$@"; return; fi
+    sleep 0.2
+  done
+}
+
+# Runs the demonstration and a server in an empty folder. The caller gives it a network of its own.
+use() { # binary
+  cd "$(mktemp -d -p "$(dirname "$1")")"
+  ip link set lo up
+  "$1" demo --for 5s | tail -n 1
+  timeout 180 "$1" serve --region EU868 2>serve.log &
+  trap "kill $!; wait" EXIT
+  soon "$1" health
+  "$1" application add office
+}
+
+install_from() { # name, arguments of cargo..
+  local binary=$work/$1/bin/tern
+  cargo install --locked --root "$work/$1" "${@:2}"
+  unshare --net bash -euo pipefail -c "$(declare -f soon use); use '$binary'"
+  if readelf --sections --wide "$binary" | grep -E '\.symtab|\.debug_'; then false; fi
+  echo "installed from the $1: $(stat -c %s "$binary") bytes, stripped"
+}
+
+inside() { # command..
+  nsenter --all --target "$(pgrep -P "$machine" -x systemd)" env -i PATH=/usr/sbin:/usr/bin "$@"
+}
+
+node_pid() {
+  inside systemctl show --property MainPID --value tern
+}
+
+# Boots a fresh Debian with systemd, and without a network.
+boot() {
+  local sources=(/etc/apt/sources.list.d/debian.sources)
+  [ -f "${sources[0]}" ] || sources=()
+  mmdebstrap --quiet --variant=apt --include=systemd,adduser \
+    "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$work/debian" "${sources[@]}"
+  systemd-nspawn --quiet --boot --directory "$work/debian" --private-network --register=no \
+    --keep-unit --link-journal=no --console=passive --bind-ro "$work/packages:/packages" \
+    >"$work/console.log" 2>&1 &
+  machine=$!
+  soon inside systemctl is-active multi-user.target || { cat "$work/console.log"; false; }
+}
+
+# The unit for a copied binary works, and the package goes on with its data.
+copied_binary() { # binary package
+  install -m 755 "$1" "$work/debian/usr/local/bin/tern"
+  install -m 644 deploy/tern.service "$work/debian/etc/systemd/system/"
+  inside systemctl enable --now tern
+  soon inside /usr/local/bin/tern health
+  inside /usr/local/bin/tern application add copied
+  if inside dpkg --install "$2"; then false; fi
+  inside systemctl disable --now tern
+  inside rm /etc/systemd/system/tern.service /usr/local/bin/tern
+  inside dpkg --install "$2"
+  inside systemctl start tern
+  soon inside tern health
+  inside tern application list | grep copied
+}
+
+package() {
+  local binary=$CARGO_TARGET_DIR/release/tern old new pid
+  # The steps before leave a binary.
+  if [ -d "$work/folder" ]; then binary=$work/folder/bin/tern; fi
+  [ -x "$binary" ] || cargo build --locked --release -p tern
+  old=$(DEB_VERSION=0.0.1 DEB_COMPRESSION=none deploy/deb.sh "$binary" "$work/packages")
+  new=$(deploy/deb.sh "$binary" "$work/packages")
+  echo "the package: $(stat -c %s "$new") bytes"
+  lintian --fail-on error,warning "$new"
+  old=${old#"$work"} new=${new#"$work"}
+  boot
+
+  inside dpkg --install "$old"
+  inside tern version
+  [ "$(node_pid)" = 0 ]
+  inside sed -i 's/^region = .*/region = "US915"/' /etc/tern/tern.toml
+  inside systemctl enable --now tern
+  soon inside tern health
+  inside tern application add office
+  pid=$(node_pid)
+  [ "$(inside stat -c %U "/proc/$pid")" = tern ]
+  [ "$(inside stat -c '%U %G %a' /var/lib/tern /etc/tern | xargs)" = "tern tern 700 root tern 750" ]
+
+  inside dpkg --install "$new"
+  soon inside tern health
+  [ "$(node_pid)" != "$pid" ]
+  inside tern application list | grep office
+  inside tern node status | grep US915
+  echo "the upgrade has restarted the node, with its data and settings"
+
+  inside dpkg --purge tern | grep 'kept in /var/lib/tern'
+  [ "$(node_pid)" = 0 ]
+  inside test -s /var/lib/tern/tern.redb -a ! -e /etc/tern
+  inside sh -c 'rm -r /var/lib/tern && deluser --system tern'
+  copied_binary "$binary" "$new"
+}
+
+steps=("$@")
+[ $# -gt 0 ] || steps=(folder git package)
+for step in "${steps[@]}"; do
+  case $step in
+    folder) install_from folder --path src/server ;;
+    git) install_from git --git "file://$tree" --rev "$(git rev-parse HEAD)" tern ;;
+    package) package ;;
+    *) echo "there is no step $step: folder, git or package" >&2; exit 2 ;;
+  esac
+done
+echo "all is well: ${steps[*]}"

@@ -1,0 +1,54 @@
+//! Checks the ways to install and deploy Tern: the Debian package, the container image and the
+//! manifests for Kubernetes. No container engine is needed: the tests read the files in `deploy/`,
+//! and start processes as these files describe them. `deploy/installed.sh` checks release builds.
+
+mod api_server;
+mod ewallet_env;
+mod image;
+mod k8s_dns;
+mod k8s_endpoints;
+mod kubernetes;
+mod manifests;
+mod package;
+mod pod;
+
+use std::path::Path;
+use std::process::Command;
+
+/// The program that stands in for a release build.
+const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
+
+/// Returns the root of the repository.
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+/// Reads a file by its path from the root of the repository.
+fn text_of(name: &str) -> String {
+    std::fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+fn output_of(command: &mut Command) -> String {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let (out, err) = (&output.stdout, String::from_utf8_lossy(&output.stderr));
+    let out = String::from_utf8_lossy(out).into_owned();
+    assert!(output.status.success(), "{command:?}: {}\n{out}\n{err}", output.status);
+    out
+}
+
+/// Three empty pods start at once, and become exactly one cluster. `TERN_ROUNDS` sets how often.
+#[test]
+fn k8s_first_starts() {
+    let rounds = std::env::var("TERN_ROUNDS").map_or(5, |rounds| rounds.parse().unwrap());
+    let round = || {
+        kubernetes::run(manifests::Manifests::shipped("api.yaml"), |kubernetes| {
+            kubernetes.until_one_cluster();
+        });
+    };
+    // A round mostly waits, so two rounds run side by side.
+    std::thread::scope(|scope| {
+        scope.spawn(|| (0..rounds / 2).for_each(|_| round()));
+        (rounds / 2..rounds).for_each(|_| round());
+    });
+}

@@ -1,0 +1,99 @@
+//! Runs the image with `deploy/kubernetes/dns.yaml`, and shows why its less usual lines are there.
+
+use std::net::TcpStream;
+
+use serde_json::json;
+
+use super::kubernetes::{CLUSTER, run};
+use super::manifests::{Manifests, items, name_of};
+use super::output_of;
+use super::pod::ask;
+
+#[test]
+fn the_cluster_outlives_its_pods_and_their_addresses() {
+    run(Manifests::shipped("dns.yaml"), |kubernetes| {
+        let cluster = kubernetes.until_one_cluster();
+        output_of(&mut kubernetes.pods[0].exec(&["tern", "application", "add", "office"]));
+        let before: Vec<_> = kubernetes.pods.iter().map(|pod| pod.address).collect();
+        kubernetes.delete_pods();
+        assert_eq!(kubernetes.until_one_cluster(), cluster);
+        for pod in &kubernetes.pods {
+            assert!(!before.contains(&pod.address));
+            assert!(output_of(&mut pod.exec(&["tern", "application", "list"])).contains("office"));
+        }
+    });
+}
+
+#[test]
+fn a_pod_that_has_lost_its_volume_takes_its_former_place() {
+    run(Manifests::shipped("dns.yaml"), |kubernetes| {
+        let cluster = kubernetes.until_one_cluster();
+        output_of(&mut kubernetes.pods[1].exec(&["tern", "application", "add", "office"]));
+        let volume = kubernetes.pods.remove(0).volume.clone();
+        std::fs::remove_dir_all(volume).unwrap();
+        assert_eq!(kubernetes.until_one_cluster(), cluster);
+        let new = &kubernetes.pods[2];
+        assert_eq!(new.get(CLUSTER)["name"], "tern@tern-0");
+        assert!(output_of(&mut new.exec(&["tern", "application", "list"])).contains("office"));
+    });
+}
+
+/// With the default policy, the first pod waits for a majority and the second pod for the first.
+#[test]
+fn a_pod_that_is_alone_is_alive_but_not_ready() {
+    let mut manifests = Manifests::shipped("dns.yaml");
+    manifests.edit("StatefulSet", "tern")["spec"]["podManagementPolicy"] = json!("OrderedReady");
+    run(manifests, |kubernetes| {
+        kubernetes.until_each("it asks", |pod| !items(&pod.discovery()["attempts"]).is_empty());
+        let mut rounds = 0..10;
+        kubernetes.until("more probes than liveness may fail", |_| rounds.next().is_none());
+        let [pod] = kubernetes.pods.as_slice() else { panic!("a second pod was started") };
+        assert!(!pod.is_ready);
+        assert!(output_of(&mut pod.exec(&kubernetes.image.health_check)).starts_with("forming: "));
+        assert_eq!(pod.exec(&["tern", "health"]).output().unwrap().status.code(), Some(1));
+    });
+}
+
+/// Returns the manifests for a single node.
+fn single() -> Manifests {
+    let mut manifests = Manifests::shipped("dns.yaml");
+    manifests.edit("StatefulSet", "tern")["spec"]["replicas"] = json!(1);
+    manifests.set("TERN_CLUSTER__EXPECT", "1");
+    manifests
+}
+
+#[test]
+fn ports_and_services_lead_to_the_node() {
+    let mut manifests = single();
+    // The variables for the service `tern` begin with `TERN_`, and must not disturb the node.
+    let pod = &mut manifests.edit("StatefulSet", "tern")["spec"]["template"]["spec"];
+    pod["enableServiceLinks"] = json!(true);
+    run(manifests, |kubernetes| {
+        kubernetes.until_one_cluster();
+        let (pod, manifests) = (&kubernetes.pods[0], &kubernetes.manifests);
+        assert_eq!(output_of(&mut pod.exec(&["tern", "health"])), "ready\n");
+        let listening = pod.listening();
+        for port in &listening {
+            assert!(kubernetes.image.ports.contains(port), "the image does not expose {port}");
+        }
+        for port in items(&manifests.container()["ports"]) {
+            let protocol = port["protocol"].as_str().unwrap_or("TCP").to_lowercase();
+            assert!(listening.contains(&format!("{}/{protocol}", port["containerPort"])), "{port}");
+        }
+        let clients = manifests.services().find(|(service, _)| name_of(service) == "tern");
+        let stream = TcpStream::connect((clients.unwrap().1.unwrap(), 8080)).unwrap();
+        assert_eq!(ask(stream, "/health/ready").unwrap().0, 200);
+    });
+}
+
+#[test]
+fn keys_that_a_mount_has_opened_to_the_group_are_refused() {
+    let mut manifests = single();
+    let pod = &mut manifests.edit("StatefulSet", "tern")["spec"]["template"]["spec"];
+    pod["securityContext"]["fsGroupChangePolicy"] = json!("Always");
+    run(manifests, |kubernetes| {
+        kubernetes.until_one_cluster();
+        kubernetes.delete_pods();
+        kubernetes.until_each("it refuses", |pod| pod.log().contains("others may read"));
+    });
+}
