@@ -21,8 +21,9 @@ SIM := target/madsim/sim/sim
 help: ## these lines
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
 
+# The profile `bench` is optimised like a release, and links in a fraction of the time.
 demo: ## three nodes with simulated gateways and devices; the leader is killed; until Ctrl-C
-	cargo run --release --bin tern -- demo --nodes 3
+	cargo run --profile bench --bin tern -- demo --nodes 3
 
 deb: ## the Debian package, in target/debian
 	cargo build --locked --release -p tern

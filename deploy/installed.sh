@@ -82,6 +82,7 @@ package() {
   local binary=$CARGO_TARGET_DIR/release/tern old new pid
   # The steps before leave a binary.
   if [ -d "$work/folder" ]; then binary=$work/folder/bin/tern; fi
+  if [ -d "$work/git" ]; then binary=$work/git/bin/tern; fi
   [ -x "$binary" ] || cargo build --locked --release -p tern
   old=$(DEB_VERSION=0.0.1 DEB_COMPRESSION=none deploy/deb.sh "$binary" "$work/packages")
   new=$(deploy/deb.sh "$binary" "$work/packages")
@@ -120,7 +121,10 @@ steps=("$@")
 for step in "${steps[@]}"; do
   case $step in
     folder) install_from folder --path src/server ;;
-    git) install_from git --git "file://$tree" --rev "$(git rev-parse HEAD)" tern ;;
+    git)
+      # Cargo takes sources from git for unchanged, and would use crates of an earlier build.
+      cargo clean --quiet --release $(sed -sn '2s/name = "\(.*\)"/-p \1/p' src/*/Cargo.toml)
+      install_from git --git "file://$tree" --rev "$(git rev-parse HEAD)" tern ;;
     package) package ;;
     *) echo "there is no step $step: folder, git or package" >&2; exit 2 ;;
   esac

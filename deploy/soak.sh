@@ -76,6 +76,9 @@ with_released() { # name tests
 step released build_released
 with_released released-again released::
 with_released cluster-upgrade cluster::upgrade::
+step installed deploy/installed.sh
+step first-starts env TERN_ROUNDS=50 cargo test --locked -p tests --test main -- \
+  first_starts two_seeds_race etcd_v
 
 echo
 cargo sim table "$dir/tallies" --each 100

@@ -87,13 +87,14 @@ fn ports_and_services_lead_to_the_node() {
 }
 
 #[test]
-fn keys_that_a_mount_has_opened_to_the_group_are_refused() {
+fn keys_that_a_mount_has_opened_to_the_group_are_closed_again() {
     let mut manifests = single();
     let pod = &mut manifests.edit("StatefulSet", "tern")["spec"]["template"]["spec"];
     pod["securityContext"]["fsGroupChangePolicy"] = json!("Always");
     run(manifests, |kubernetes| {
         kubernetes.until_one_cluster();
         kubernetes.delete_pods();
-        kubernetes.until_each("it refuses", |pod| pod.log().contains("others may read"));
+        kubernetes.until_each("it closes them", |pod| pod.log().contains("only its owner may"));
+        kubernetes.until_one_cluster();
     });
 }
