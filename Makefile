@@ -13,6 +13,9 @@ SECONDS ?= 600
 FILE ?= tests/data/cases/network_server_cases.json
 FUZZ_TARGETS := phy_payload mac_commands semtech_udp mqtt_packet commands device_file scenario \
   peer_frames peer_messages beacon
+# These tests start many nodes and mostly wait for them. They run side by side, and apart from the
+# tests that measure receive windows.
+WAITING := cluster::discovery:: deploy::
 # `sim-test` builds this program. `cargo sim` would compile its largest crate once more.
 SIM := target/madsim/sim/sim
 
@@ -56,7 +59,8 @@ doc: ## formatting and links of the code's documentation
 	RUSTDOCFLAGS="-D warnings" env -u RUSTC_WORKSPACE_WRAPPER cargo doc --no-deps --locked --quiet
 
 unit: ## unit, property, process and client tests; corpus replay; tidiness and purity of the tree
-	cargo test --locked
+	cargo test --locked -- $(addprefix --skip ,$(WAITING))
+	cargo test --locked --test main -- --test-threads 6 $(WAITING)
 
 sim-test: ## the simulator's own tests, every scenario on fixed seeds, planted bugs until caught
 	cargo sim-build --locked

@@ -69,7 +69,7 @@ pub const NAMES: [(&str, &str, &str); 77] = [
     (
         "cluster.address",
         "",
-        "host:port at which other nodes reach this one; if empty, node.host or the host in node.name",
+        "host:port at which other nodes reach this one; if empty, this node's host",
     ),
     ("cluster.discovery", "off", "how nodes find each other: off, static, mcast, dns, etcd or k8s"),
     (

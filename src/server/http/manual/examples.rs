@@ -205,6 +205,13 @@ pub(super) const ANSWERS: &[(&str, &str)] = &[
     ("version", r#""0.1.0""#),
     ("votes", "true"),
     ("kind", r#""uplink""#),
+    ("discovery.kind", r#""dns""#),
+    ("discovery.source", r#""tern.example.net""#),
+    ("discovery.error", "null"),
+    ("discovery.liveNodes", r#"["n1@10.0.0.11", "n2@10.0.0.12"]"#),
+    ("attempts.name", r#""n2@10.0.0.12""#),
+    ("attempts.address", r#""10.0.0.12:6369""#),
+    ("attempts.result", r#""member""#),
     ("verdict", r#""room-5: uplink 10 on port 2: 010203, heard by 1 gateway""#),
 ];
 
