@@ -96,6 +96,11 @@ impl Tern {
         self.offset = other.offset;
     }
 
+    /// Uses no port offset. The server must have a network namespace of its own.
+    pub fn use_usual_ports(&mut self) {
+        self.offset = 0;
+    }
+
     /// Waits until the process has ended by itself.
     pub fn ended(&mut self, within: Duration) -> std::process::ExitStatus {
         let mut child = self.child.take().expect("running");

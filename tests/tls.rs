@@ -256,6 +256,11 @@ fn the_command_line_verifies_the_server_and_remembers_the_authority() {
     let mut later = files.command(&format!("tern tenant list --url {url}"));
     later.current_dir("/");
     assert!(Files::ends(later, true).contains("tern"));
+    assert!(Files::ends(files.command("tern health"), true).contains("where you are logged in"));
+    std::fs::create_dir(files.path("tern-data")).unwrap();
+    std::fs::write(files.path("tern-data/node.key"), "").unwrap();
+    files.fails("tern drain", &["no server runs on the data folder"]);
+    tern.signal("HUP");
     assert!(files.ok("tern logout").contains("logged out"));
 }
 

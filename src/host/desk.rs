@@ -312,7 +312,7 @@ impl<W: World> Office<W> {
             address: caller.hello.address.clone(),
         };
         let wanted = plate.clone();
-        let alive = peers.lively();
+        let alive = [peers.lively(), vec![self.identity.raft_id]].concat();
         let Some(replaces) = self.look(move |state| replaced(state, &wanted, &alive)).await else {
             return Answer::No(Denial::NotReady);
         };

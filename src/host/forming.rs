@@ -36,6 +36,10 @@ pub(crate) const ADMISSION_MAX: Duration = Duration::from_secs(8);
 /// Pause before this node repeats its request for admission.
 pub(crate) const ASK_AGAIN: Duration = Duration::from_millis(500);
 
+/// Why a cluster without a quorum admits no node.
+const NO_MAJORITY: &str = "the cluster that was found has no majority, and admits no node. If most \
+                           of its nodes have lost their data, see `tern cluster recover`";
+
 /// How a node with an empty storage becomes a member of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Beginning {
@@ -220,6 +224,13 @@ impl<W: World> Forming<W> {
         [self.board.addresses(), self.peers.visitors()].concat()
     }
 
+    /// Tells the operator why this node is not admitted.
+    fn explain(&self, why: &str) {
+        if self.board.advise(Subject::Waiting, Some(why.to_owned())) {
+            tracing::warn!(reason = why, "not admitted");
+        }
+    }
+
     /// Shows the state of these links to the operator.
     fn report(&self, calls: &Calls<W>) {
         let attempts = attempts(&self.peers.hello(), &self.board.addresses(), &calls.lines());
@@ -280,6 +291,7 @@ impl<W: World> Forming<W> {
                         });
                     }
                     Ok(Answer::No(Denial::Refused(why))) => {
+                        self.board.advise(Subject::Waiting, discovers.then(|| why.clone()));
                         self.peers.note(format!("refused: {why}"), |count| {
                             tracing::warn!(reason = %why, count, "not admitted");
                         });
@@ -287,6 +299,7 @@ impl<W: World> Forming<W> {
                         // After a refusal, the node therefore needs a new request id.
                         request = self.draw_request().await?;
                     }
+                    Ok(Answer::No(Denial::NoQuorum)) if discovers => self.explain(NO_MAJORITY),
                     Ok(_) | Err(_) => {}
                 }
             }

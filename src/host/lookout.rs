@@ -249,6 +249,9 @@ pub(crate) async fn describe<W: World>(peers: &Peers<W>, board: &Board) -> Disco
     let members = peers.contacts().into_iter().filter(|one| lively.contains(&one.raft_id));
     info.live_nodes = members.map(|one| one.name).chain([peers.hello().name]).collect();
     info.live_nodes.sort();
+    if info.enabled && info.error.is_none() && board.addresses().is_empty() {
+        info.advice.push(format!("{} has no address, so new nodes find no cluster", info.source));
+    }
     if info.enabled && is_apart(peers.world()) {
         info.enabled = false;
         info.advice.insert(0, IS_OFF.to_owned());

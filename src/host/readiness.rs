@@ -23,7 +23,8 @@ use crate::world::{Kept, World};
 /// The reason why a node is not ready after it has left its cluster or was removed from it.
 pub(crate) const LEFT: &str = "this node has left its cluster, or was removed from it, and serves \
      nobody: it knows no gateway and no device; let it join a cluster with `tern cluster join \
-     NAME@HOST`, or make it a cluster of its own with `tern cluster standalone`";
+     NAME@HOST` or `tern discovery enable`, or make it a cluster of its own with `tern cluster \
+     standalone`";
 /// The answer to the command `cluster standalone`.
 pub(crate) const STANDALONE: &str = "This node is a cluster of its own now and ready.";
 /// The answer to the command `cluster standalone` on a node that has not left its cluster.

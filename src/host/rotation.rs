@@ -127,7 +127,7 @@ pub(crate) async fn advice<W: World>(world: &W) -> Option<String> {
          cluster cookie rotate`"
     } else if report.is_setting_outdated {
         "this node was started with a replaced cookie in the setting cluster.cookie, and uses the \
-         one in its data folder: see to it that the setting has the new one"
+         one in its data folder: the setting must have the new one; this note ends at a restart"
     } else {
         return None;
     };

@@ -76,6 +76,13 @@ pub fn must_be_set_aside<W: World>(world: &W, disk: &W::Disk) -> Result<bool, Fo
     Ok(intent.is_some_and(|intent| intent.sets_aside(identity.as_ref())))
 }
 
+/// Whether the storage belongs to a member of a cluster.
+///
+/// * Errors: if the storage cannot be read.
+pub fn has_cluster(disk: &impl Disk) -> Result<bool, StorageError> {
+    Ok(Identity::read(disk.database())?.is_some())
+}
+
 /// Stores that this node was removed from its cluster. The removed node stays alone until an
 /// operator gives a new command.
 ///

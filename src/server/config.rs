@@ -63,6 +63,12 @@ pub enum ConfigError {
         /// The reason why the value cannot be used.
         why: String,
     },
+    /// A node with discovery cannot find out its own IP address.
+    #[error(
+        "this machine has no network address that other nodes could use yet; if it has one, set \
+         node.host"
+    )]
+    NoAddress,
     /// The configuration contains no region.
     #[error(
         "which region are the devices in? Set it with `--region EU868`, TERN_REGION=EU868, or \
@@ -87,8 +93,10 @@ pub struct Config {
     pub http_connections_max: usize,
     /// The filter for log messages, in the syntax of `tracing_subscriber::EnvFilter`.
     pub log_level: String,
-    /// What the log must say about settings that mean something else than in other servers.
+    /// Warnings about settings that probably do not do what the operator expects.
     pub remarks: Vec<&'static str>,
+    /// The configuration file, if a cookie or a password comes from it.
+    pub secrets_file: Option<PathBuf>,
 }
 
 /// The values of all settings by name, each with the file, variable or option from which it comes.
@@ -97,6 +105,8 @@ pub struct Source {
     values: BTreeMap<&'static str, (String, String)>,
     /// The variables of the environment that do not begin with `TERN_` and are not empty.
     foreign: BTreeMap<String, String>,
+    /// The configuration file, if one was read.
+    file: Option<PathBuf>,
 }
 
 impl Source {
@@ -120,6 +130,7 @@ impl Source {
         }
         let bytes = std::fs::read(path).map_err(|error| file(error.to_string()))?;
         let text = reading::text(&bytes).map_err(|error| file(error.to_string()))?;
+        self.file = Some(path.to_owned());
         self.add_toml(&path.display().to_string(), &text)
     }
 
@@ -128,7 +139,11 @@ impl Source {
     /// * Errors: the text is not TOML, or contains an unknown name.
     pub fn add_toml(&mut self, place: &str, text: &str) -> Result<(), ConfigError> {
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
-            let why = error.to_string();
+            // The error's own text repeats the line, which can contain a cookie.
+            let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
+            let (line, what) = (before.matches('\n').count() + 1, error.message());
+            let why =
+                format!("line {line} is not TOML: {what}. A text needs quotes, as in a = \"b\"");
             ConfigError::File { path: place.into(), why }
         })?;
         self.add_table(place, "", table)
@@ -324,14 +339,22 @@ impl Source {
             rules: self.rules()?,
         };
         Ok(Config {
+            remarks: self.remarks(&serve.cluster),
             serve,
             https: self.listener("listen.https", offset)?,
             tls,
             http_connections_max: self.read("http.connections_max", number)?,
             log_level: self.text("log.level").to_owned(),
-            remarks: self.remarks(),
+            secrets_file: self.file.clone().filter(|file| {
+                let secrets = self.values.iter().filter(|(name, _)| is_secret(name));
+                secrets.map(|(_, (place, _))| Path::new(place)).any(|place| place == file)
+            }),
         })
     }
+}
+
+fn is_secret(name: &str) -> bool {
+    name.ends_with(".cookie") || name.ends_with(".password")
 }
 
 fn plain(value: &Value) -> String {
@@ -351,9 +374,7 @@ fn unquoted(name: &str, value: String) -> String {
         value.trim().strip_prefix(*quote).and_then(|rest| rest.strip_suffix(*quote))
     });
     match inner {
-        Some(inner) if !name.ends_with(".cookie") && !name.ends_with(".password") => {
-            inner.to_owned()
-        }
+        Some(inner) if !is_secret(name) => inner.to_owned(),
         Some(_) | None => value,
     }
 }

@@ -233,7 +233,9 @@ pub async fn begin<W: World<Disk = FileDisk>>(
     prepared: Prepared<W>,
 ) -> Result<Begun<W>, ServeError> {
     let Prepared { folder, cookie, world, disk } = prepared;
-    let password = folder.admin_password(draw)?;
+    // A password from an earlier start is as good as new if that start has found no cluster.
+    let is_first = !service::has_cluster(&disk)?;
+    let password = folder.admin_password(draw)?.map(|(text, is_new)| (text, is_new || is_first));
     let admin = admin(password.as_ref().map(|(password, _)| password));
     let (own, data, founder) = (settings.clone(), folder.path().to_owned(), admin.id);
     let name = settings.cluster_name.clone();

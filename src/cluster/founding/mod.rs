@@ -248,6 +248,11 @@ impl Founding {
         (self.seats.len(), self.config.electorate.majority(self.seats.len()))
     }
 
+    /// Whether fewer nodes vote with this one than discovery expects.
+    pub fn misses_some(&self) -> bool {
+        matches!(self.config.electorate, Electorate::Expected(count) if self.seats.len() < count)
+    }
+
     /// Call this when a peer has sent a message.
     pub fn handle_message(&mut self, now: Instant, from: NodeKey, message: Message) {
         if self.is_done_elsewhere() || from == self.config.key {
@@ -361,12 +366,6 @@ impl Founding {
         if !self.config.electorate.admits(&address) || self.seats.contains_key(&from) {
             return false;
         }
-        let holder = self.seats.iter().find(|(_, seat)| seat.address == address);
-        if let Some((holder, _)) = holder {
-            let holder = *holder;
-            self.warn(Warning::SeedTaken { address, holder, claimant: from });
-            return false;
-        }
         if let Electorate::Expected(count) = self.config.electorate {
             if self.seats.values().any(|seat| seat.name == name) {
                 self.warn(Warning::SameName(name));
@@ -378,6 +377,12 @@ impl Founding {
             if self.seats.len() >= SEEDS_MAX {
                 return false;
             }
+        }
+        let holder = self.seats.iter().find(|(_, seat)| seat.address == address);
+        if let Some((holder, _)) = holder {
+            let holder = *holder;
+            self.warn(Warning::SeedTaken { address, holder, claimant: from });
+            return false;
         }
         self.seats.insert(from, Seat { name, address });
         true

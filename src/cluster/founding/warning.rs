@@ -28,7 +28,9 @@ pub enum Warning {
         name: String,
     },
     /// Two nodes have this name.
-    #[error("two nodes have the name {0}: give each node its own node.name")]
+    #[error(
+        "two nodes have the name {0}: give each its own node.name, or its own address in node.host"
+    )]
     SameName(String),
     /// More nodes than this expected number start together.
     #[error(
@@ -40,7 +42,7 @@ pub enum Warning {
     #[error(
         "the seed {address} was the node {holder:?} and now says that it is {claimant:?}: if its \
          data folder was wiped, restart the other forming nodes; if two nodes have one \
-         `cluster.address`, correct it"
+         address, correct node.host (NODE_HOST), node.name or `cluster.address`"
     )]
     SeedTaken {
         /// The seed address that both nodes claim.

@@ -10,8 +10,8 @@ use cluster::identity::NodeKey;
 use zeroize::Zeroizing;
 
 use super::{ASK_AGAIN, FormError, Formed, Forming, Heard, draw_id};
-use crate::discovery::Subject;
 use crate::discovery::calls::{Calls, is_open_cluster, is_tried};
+use crate::discovery::{Board, Subject};
 use crate::disk::Disk as _;
 use crate::message::peer::{Hello as LinkHello, Tell};
 use crate::peer::link::{Line, Whom};
@@ -25,6 +25,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// to the nodes that do not vote with it, because they may have a cluster by now.
 const REVIEW_EVERY: Duration = Duration::from_secs(5);
 
+/// The end of the advice about a node that does not know this cluster's secret.
+const OTHER_COOKIE: &str = "has another cookie or another cluster.name: all nodes need the same";
+
 enum Outcome {
     Decided(Genesis),
     Elsewhere(String),
@@ -37,6 +40,8 @@ struct Search {
     /// The addresses to which this node has tried to connect.
     tried: BTreeSet<String>,
     review_at: Instant,
+    /// The last warning of the founding.
+    warning: Option<String>,
 }
 
 impl<W: World> Forming<W> {
@@ -52,6 +57,9 @@ impl<W: World> Forming<W> {
             }
             Electorate::Expected(_) => Vec::new(),
         };
+        if self.discovers() {
+            tracing::info!(name = self.name, address = %self.address, "looks for other nodes");
+        }
         let mut calls = Calls::open(&self.peers, &seeds, Whom::Anybody);
         let data_key = Zeroizing::new(self.world.seed());
         let cluster_id = draw_id(&self.world.seed());
@@ -95,11 +103,11 @@ impl<W: World> Forming<W> {
         calls: &mut Calls<W>,
     ) -> Result<Outcome, FormError> {
         let mut greeted = BTreeMap::new();
-        let (present, tried) = Default::default();
-        let search = Search { present, tried, review_at: self.now() + REVIEW_EVERY };
+        let (present, tried, warning) = Default::default();
+        let search = Search { present, tried, warning, review_at: self.now() + REVIEW_EVERY };
         let mut search = self.discovers().then_some(search);
         loop {
-            if let Some(outcome) = self.do_effects(&mut founding, calls).await? {
+            if let Some(outcome) = self.do_effects(&mut founding, calls, &mut search).await? {
                 return Ok(outcome);
             }
             let lines = calls.lines();
@@ -143,8 +151,14 @@ impl<W: World> Forming<W> {
         search.tried.retain(|address| candidates.contains(address));
         let has_tried = candidates.iter().all(|one| *one == own || search.tried.contains(one));
         let answers = self.board.answers();
-        founding.permit(now, has_tried && answers.obstacle().is_none());
-        let why = waiting_text(answers.obstacle(), founding.attendance());
+        // A listed node with another cookie can be this cluster after a rotation of its cookie.
+        let stranger = lines.iter().find(|(_, line)| is_mismatch(line));
+        let stranger = stranger.filter(|_| founding.misses_some());
+        let stranger = stranger.map(|(address, _)| format!("the node at {address} {OTHER_COOKIE}"));
+        let obstacle = answers.obstacle().map(str::to_owned).or(stranger);
+        founding.permit(now, has_tried && obstacle.is_none());
+        let usual = || waiting_text(&self.board, search.warning.as_deref(), founding.attendance());
+        let why = obstacle.unwrap_or_else(usual);
         if now >= search.review_at {
             search.review_at = now + REVIEW_EVERY;
             self.log_waiting(&why);
@@ -198,6 +212,7 @@ impl<W: World> Forming<W> {
         &self,
         founding: &mut Founding,
         calls: &Calls<W>,
+        search: &mut Option<Search>,
     ) -> Result<Option<Outcome>, FormError> {
         while let Some(effect) = founding.poll_effect() {
             match effect {
@@ -212,7 +227,12 @@ impl<W: World> Forming<W> {
                     self.disk.commit(Batch::new().with(put)).await?;
                     founding.handle_persisted(self.now(), token);
                 }
-                Effect::Warn(warning) => tracing::warn!(reason = %warning, "founding"),
+                Effect::Warn(warning) => {
+                    tracing::warn!(reason = %warning, "founding");
+                    search
+                        .iter_mut()
+                        .for_each(|one| one.warning = Some(format!("Also, {warning}")));
+                }
                 Effect::Decided(genesis) => {
                     let decided = Message::Decided { genesis: genesis.clone() }.to_bytes();
                     for link in calls.links() {
@@ -229,6 +249,10 @@ impl<W: World> Forming<W> {
     }
 }
 
+fn is_mismatch(line: &Line) -> bool {
+    matches!(line, Line::Down(why) if why.contains("secret mismatch"))
+}
+
 fn key_of(line: &Line) -> Option<NodeKey> {
     match line {
         Line::Up { key, .. } => Some(*key),
@@ -236,15 +260,26 @@ fn key_of(line: &Line) -> Option<NodeKey> {
     }
 }
 
-/// Says why a node with discovery has no cluster yet.
-fn waiting_text(obstacle: Option<&str>, (present, needed): (usize, usize)) -> String {
-    match obstacle {
-        Some(obstacle) => obstacle.to_owned(),
-        None if present < needed => format!(
-            "discovery finds no cluster, and a new one needs {needed} nodes, of which {present} \
-             can be reached. Start the other nodes with the same cookie, or set cluster.expect to \
-             the number of nodes that you have"
-        ),
-        None => "the nodes that were found are founding a cluster".to_owned(),
+/// Says why a node with discovery has no cluster yet, and names the most likely cause.
+///
+/// * `warning`: the last mistake in the settings that the founding has noticed.
+fn waiting_text(board: &Board, warning: Option<&str>, (present, needed): (usize, usize)) -> String {
+    if present >= needed {
+        return "the nodes that were found are founding a cluster".to_owned();
     }
+    let info = board.info();
+    let cause = match warning {
+        Some(warning) => warning.to_owned(),
+        None if info.ignored > 0 => format!("Some sender in the group {OTHER_COOKIE}"),
+        None if info.attempts.is_empty() && board.addresses().is_empty() => {
+            format!("{} has no address: check that name", info.source)
+        }
+        None => "Start the other nodes, and open their ports. Only if this node shall be alone, \
+                 set cluster.expect = 1"
+            .to_owned(),
+    };
+    format!(
+        "discovery finds no cluster, and a new one needs {needed} nodes, of which {present} can be \
+         reached. {cause}"
+    )
 }

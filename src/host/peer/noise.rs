@@ -49,9 +49,9 @@ pub(crate) enum NoiseError {
     WrongCookie,
     /// The other node closed the connection after the first handshake message.
     #[error(
-        "secret mismatch: it hangs up at the first message, so its cookie is another one \
-         (`tern cluster cookie` shows where it lies; a node that has missed a rotation needs \
-         `tern cluster cookie import`)"
+        "secret mismatch: it hangs up at the first message, so its cookie is another one, or its \
+         cluster.name (`tern cluster cookie` shows where the cookie lies; a node that has missed a \
+         rotation needs `tern cluster cookie import`)"
     )]
     HungUp,
     /// The other end violates the channel's protocol.

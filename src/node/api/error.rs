@@ -63,7 +63,7 @@ pub enum Unavailable {
     /// The node is not a member of a cluster yet.
     #[error(
         "the node is starting and waits for the nodes that cluster.join or cluster.static.seeds \
-         names, if one of them is set: its log says who does not answer"
+         names, or that discovery finds: `tern discovery status` shows who does not answer"
     )]
     Forming,
     /// The node has a copied or outdated data folder, and takes no part in its cluster yet.

@@ -244,8 +244,10 @@ impl Api {
             // These calls work even during the start. The answer to `GetCluster` explains why the
             // start takes long. If the cluster has lost its majority, the start never ends. The
             // node can then still write a backup or recover.
-            Operation::GetCluster | Operation::RecoverCluster { .. } | Operation::BackUp { .. } => {
-            }
+            Operation::GetCluster
+            | Operation::GetDiscovery
+            | Operation::RecoverCluster { .. }
+            | Operation::BackUp { .. } => {}
             _ if state == NodeState::Starting && !is_local => {
                 return Err(ApiError::Unavailable(Unavailable::Starting));
             }

@@ -135,6 +135,21 @@ impl Place {
         Err(CliError::NoServer { looked: looked.join(", ") })
     }
 
+    /// Finds the server for a command that concerns one node. A stored login must not lead such a
+    /// command to another machine while the node of this machine is merely stopped.
+    pub(super) fn find_own(common: &Common) -> Result<Self, CliError> {
+        let place = Self::find(common)?;
+        if common.url.is_some() || matches!(place, Self::Socket(_)) {
+            return Ok(place);
+        }
+        // The folder of a service is closed to other users, who then use their login.
+        if let Some(own) = usual_folders().into_iter().find(|one| one.join("node.key").exists()) {
+            return Err(CliError::NotRunning(own));
+        }
+        eprintln!("note: this concerns the node at {}, where you are logged in", place.name());
+        Ok(place)
+    }
+
     fn name(&self) -> String {
         match self {
             Self::Socket(path) => path.display().to_string(),

@@ -158,8 +158,9 @@ fn show(common: &Common, out: &Out) -> Result<(), CliError> {
     }
     if !is_there {
         return out.line(&format!(
-            "there is no cookie at {shown} yet. The first start makes one, or takes \
-             TERN_CLUSTER__COOKIE. All nodes of a cluster need the same cookie"
+            "there is no cookie at {shown}. A node that has started has it from the setting \
+             cluster.cookie, or from TERN_CLUSTER__COOKIE, CLUSTER_COOKIE or ERLANG_COOKIE. \
+             Without them, the first start makes one. All nodes of a cluster need the same cookie"
         ));
     }
     out.line(&shown.to_string())?;

@@ -113,7 +113,7 @@ fn write_pages(command: &Command, folder: &Path) -> std::io::Result<usize> {
 
 /// Prints the state of a node. The exit status is 1 if the node is not healthy, as Docker expects.
 pub(super) fn health(args: &HealthArgs, common: &Common, out: &Out) -> Result<ExitCode, CliError> {
-    let health = Client::new(Place::find(common)?)?.get("/health/live")?;
+    let health = Client::new(Place::find_own(common)?)?.get("/health/live")?;
     let Some(state) = health["state"].as_str() else {
         return Err(CliError::Usage("the server that answers is not Tern: check --url".to_owned()));
     };

@@ -240,7 +240,24 @@ fn run(cli: Cli) -> Result<ExitCode, CliError> {
         | Command::Backup(_)
         | Command::Drain(_) => {}
     }
-    let client = Client::new(Place::find(&common)?)?;
+    let is_about_one_node = matches!(
+        command,
+        Command::Drain(_)
+            | Command::Node(account::NodeCommand::Drain(_))
+            | Command::Discovery(_)
+            | Command::Cluster(
+                cluster::ClusterCommand::Join { .. }
+                    | cluster::ClusterCommand::Leave
+                    | cluster::ClusterCommand::Standalone
+                    | cluster::ClusterCommand::Recover { .. }
+            )
+    );
+    let place = if is_about_one_node { Place::find_own(&common) } else { Place::find(&common) };
+    run_at_server(command, Client::new(place?)?, out)
+}
+
+/// Runs a command that only sends requests to a server.
+fn run_at_server(command: Command, client: Client, out: Out) -> Result<ExitCode, CliError> {
     match command {
         Command::Watch(args) => events::watch(&args, &client, &out),
         Command::Tenant(command) => network::tenant(command, &client, &out),

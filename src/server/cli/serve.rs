@@ -14,7 +14,7 @@ use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::client::{CliError, SOCKET};
-use crate::config::{Config, Source};
+use crate::config::{Config, ConfigError, Source};
 use crate::demo::DemoArgs;
 use crate::handle::NodeHandle;
 use crate::http::{HttpError, HttpServer, HttpSettings};
@@ -25,6 +25,8 @@ use crate::run::{self, Running, ServeError};
 /// Configuration files that `tern serve` tries if the user names none.
 const USUAL_FILES: [&str; 2] = ["tern.toml", "/etc/tern/tern.toml"];
 
+/// How often a node without a network address looks for one.
+const NETWORK_LOOK: Duration = Duration::from_millis(500);
 /// If a stop takes longer than this, the terminal shows the reason.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(1);
 /// Signals within this time count as one signal, because the command `timeout` sends each signal
@@ -54,7 +56,7 @@ pub(super) struct ServeArgs {
 impl ServeArgs {
     /// Reads the settings from the file, the environment and the command line.
     pub(super) fn source(&self, data: Option<&Path>) -> Result<Source, CliError> {
-        let usage = |error: crate::config::ConfigError| CliError::Usage(error.to_string());
+        let usage = |error: ConfigError| CliError::Usage(error.to_string());
         let mut source = Source::defaults();
         let usual = || USUAL_FILES.iter().map(PathBuf::from).find(|file| file.exists());
         if let Some(file) = self.config.clone().or_else(usual) {
@@ -90,11 +92,25 @@ impl ServeArgs {
 
 /// Runs a node until it receives a signal to stop or cannot continue.
 pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, CliError> {
-    let config = args.source(data)?.finish().map_err(|error| CliError::Usage(error.to_string()))?;
+    let config = await_network(&args.source(data)?);
+    let config = config.map_err(|error| CliError::Usage(error.to_string()))?;
     start_logging(&config.log_level)?;
-    config.remarks.iter().for_each(|remark| tracing::info!("{remark}"));
+    config.remarks.iter().for_each(|remark| tracing::warn!("{remark}"));
     raise_file_limit();
     runtime()?.block_on(serve(&config, args.until_stdin_ends))
+}
+
+/// Converts the settings. At boot, a node may start before its machine has an address, and waits.
+fn await_network(source: &Source) -> Result<Config, ConfigError> {
+    let mut config = source.finish();
+    if let Err(error @ ConfigError::NoAddress) = &config {
+        eprintln!("tern: waits: {error}");
+    }
+    while matches!(config, Err(ConfigError::NoAddress)) {
+        std::thread::sleep(NETWORK_LOOK);
+        config = source.finish();
+    }
+    config
 }
 
 /// Runs the command `tern demo`.
@@ -160,6 +176,8 @@ async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliE
         HttpError::Bind { address, .. } => taken("tcp", *address, "listen.http", &error),
         HttpError::Socket { .. } => CliError::Serve(error.to_string()),
     })?;
+    // Hooks that renew a certificate often send SIGHUP. A signal with a handler ends no process.
+    let _hangups = config.tls.as_ref().map(|_| signal(SignalKind::hangup()));
     let ready = async |running: Running| greet(&running, &node, &http, config).await;
     let ended = tokio::select! {
         biased;

@@ -1,9 +1,11 @@
 //! Reads the settings by which a node finds other nodes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
+use cluster::discovery::Finding;
 use cluster::founding::SEEDS_MAX;
 use cluster::identity::PeerAddress;
 use hickory_resolver::proto::rr::{Name, RecordType};
@@ -72,6 +74,25 @@ fn peer(text: &str, port: u16) -> Result<PeerAddress, String> {
     PeerAddress::parse_with_port(text, port).map_err(|error| error.to_string())
 }
 
+/// Handles a list of seeds with several names at one address, as EMQX has for nodes on one machine.
+/// Such a list lacks the ports of the nodes. It only says where to look, and for how many nodes.
+///
+/// * `seeds`: each seed as it was written, with its address.
+/// * Returns the number of nodes and their likely addresses; `None` if each address has one name.
+fn crowded<'a>(
+    seeds: impl Iterator<Item = (&'a str, PeerAddress)>,
+) -> Option<(usize, Vec<PeerAddress>)> {
+    let mut names: BTreeMap<PeerAddress, BTreeSet<&str>> = BTreeMap::new();
+    for (text, address) in seeds {
+        names.entry(address).or_default().extend(text.split_once('@').map(|(name, _)| name));
+    }
+    let places = names.iter().flat_map(|(address, names)| {
+        (address.port()..=u16::MAX).take(names.len().max(1)).map(|port| address.at(port))
+    });
+    let addresses: Vec<PeerAddress> = places.collect();
+    (addresses.len() > names.len()).then(|| (addresses.len().min(SEEDS_MAX), addresses))
+}
+
 impl Source {
     /// Reads how a node without data becomes a member of a cluster, and where it looks for others.
     pub(super) fn discovery(
@@ -96,7 +117,15 @@ impl Source {
             }
             "static" => {
                 let board = Board::new("static", self.text("cluster.static.seeds").to_owned());
-                return Ok((Beginning::Seeds(seeds), Discovery { board, provider: None }));
+                let named = parts(self.text("cluster.static.seeds")).zip(seeds.iter().cloned());
+                let beginning = match crowded(named) {
+                    Some((expect, addresses)) => {
+                        board.post(Ok(Finding { addresses, obstacle: None }));
+                        Beginning::Discover { expect }
+                    }
+                    None => Beginning::Seeds(seeds),
+                };
+                return Ok((beginning, Discovery { board, provider: None }));
             }
             "mcast" => {
                 self.mcast().map(|it| ("mcast", it.group.to_string(), Provider::Mcast(it)))?

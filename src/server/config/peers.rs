@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use cluster::cookie::judge_cookie;
 use cluster::identity::{NodeName, PEER_PORT_DEFAULT};
+use host::forming::Beginning;
 use zeroize::Zeroizing;
 
 use super::discovery::PeerPorts;
@@ -19,6 +20,12 @@ const NOWHERE: (Ipv4Addr, Ipv6Addr) =
 const NOISE_NOT_TLS: &str = "node.proto_dist asks for TLS. Links between nodes are always \
     encrypted and authenticated with the cookie (Noise), so they need no certificate, and \
     node.ssl_dist_optfile is not read";
+/// What the log says about a source of addresses without discovery.
+const NO_DISCOVERY: &str = "the settings say where other nodes are, but this node does not look \
+    for them: cluster.discovery is not set, or MIX_ENV is dev or test";
+/// What the log says about a node with discovery that announces a loopback address.
+const LOOPBACK: &str = "this node announces a loopback address, at which other machines cannot \
+    reach it: correct node.host (NODE_HOST) or the host in node.name";
 
 impl Source {
     /// * `offset`: the number that is added to each port.
@@ -33,11 +40,16 @@ impl Source {
             self.discovery(PeerPorts { configured, first, offset }, family)?;
         let provider = discovery.provider.as_ref();
         let given = self.text("node.host").trim_matches(['[', ']']);
-        let host = match given {
-            "" => provider.and_then(|one| own_ip(one, listen[0].ip())).map(|ip| ip.to_string()),
-            host => Some(host.to_owned()),
+        let needs_host = !self.text("node.name").contains('@') && !self.has("cluster.address");
+        let host = match (given, provider) {
+            ("", Some(provider)) => match own_ip(provider, listen[0].ip()) {
+                Some(ip) => ip.to_string(),
+                None if needs_host => return Err(ConfigError::NoAddress),
+                None => host_name(),
+            },
+            ("", None) => host_name(),
+            (host, _) => host.to_owned(),
         };
-        let host = host.unwrap_or_else(host_name);
         self.read("node.host", |_| {
             NodeName::parse_with_host("n", &host).map_err(|e| e.to_string())
         })?;
@@ -60,17 +72,28 @@ impl Source {
         Ok(ClusterSettings { name, listen, address, family, cookie, beginning, discovery })
     }
 
-    /// Returns what the log must say about settings that mean something else in Tern.
-    pub(super) fn remarks(&self) -> Vec<&'static str> {
+    /// Returns warnings about settings that probably do not do what the operator expects.
+    pub(super) fn remarks(&self, cluster: &ClusterSettings) -> Vec<&'static str> {
         let asks_for_tls = self.text("node.proto_dist").to_lowercase().ends_with("_tls");
-        asks_for_tls.then_some(NOISE_NOT_TLS).into_iter().collect()
+        let sources = ["cluster.static.seeds", "cluster.dns.name", "cluster.k8s.service_name"];
+        let is_unused = self.is_default("cluster.discovery")
+            && cluster.beginning == Beginning::Alone
+            && sources.iter().any(|name| self.has(name));
+        let is_local =
+            ["127.", "[::1]", "localhost:"].iter().any(|one| cluster.address.starts_with(one));
+        let is_hidden = is_local
+            && cluster.discovery.provider.is_some()
+            && cluster.listen.iter().all(|one| one.ip().is_unspecified());
+        let all = [(asks_for_tls, NOISE_NOT_TLS), (is_unused, NO_DISCOVERY), (is_hidden, LOOPBACK)];
+        all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
     }
 
     fn family(&self) -> Result<Family, ConfigError> {
         let is_aaaa = self.text("cluster.discovery").eq_ignore_ascii_case("dns")
             && self.text("cluster.dns.type").eq_ignore_ascii_case("aaaa");
+        let has_ipv6 = is_aaaa || self.text("node.host").contains(':');
         self.read("node.proto_dist", |text| match &*text.to_lowercase() {
-            _ if is_aaaa && self.is_default("node.proto_dist") => Ok(Family::V6),
+            _ if has_ipv6 && self.is_default("node.proto_dist") => Ok(Family::V6),
             "inet_tcp" | "inet_tls" => Ok(Family::V4),
             "inet6_tcp" | "inet6_tls" => Ok(Family::V6),
             _ => Err(format!("`{text}` is none of inet_tcp, inet6_tcp, inet_tls, inet6_tls")),
@@ -130,7 +153,20 @@ fn own_ip(provider: &Provider, listens: IpAddr) -> Option<IpAddr> {
         socket.connect((target, PEER_PORT_DEFAULT)).ok()?;
         Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified())
     };
-    near.filter(|ip| !ip.is_loopback()).into_iter().chain([far]).find_map(source_towards)
+    let routes = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
+    let near = near.filter(|ip| !ip.is_loopback()).into_iter();
+    near.chain([far]).chain(neighbours(&routes)).find_map(source_towards)
+}
+
+/// Returns an address in each IPv4 network to which the machine has a route.
+///
+/// * `routes`: the content of `/proc/net/route`. Its second column has the network's address, as a
+///   hexadecimal number in the byte order of the machine.
+fn neighbours(routes: &str) -> impl Iterator<Item = IpAddr> {
+    routes.lines().filter_map(|line| {
+        let network = u32::from_str_radix(line.split_whitespace().nth(1)?, 16).ok()?;
+        Some(Ipv4Addr::from_bits(u32::from_be(network) | 1).into())
+    })
 }
 
 /// Returns the host name of this computer, as the kernel knows it.

@@ -156,3 +156,22 @@ fn a_wrong_setting_of_discovery_is_named() {
         assert!(matches!(&error, ConfigError::Value { name: seen, .. } if seen == name), "{error}");
     }
 }
+
+#[test]
+fn an_error_in_the_file_names_the_line_and_not_its_content() {
+    for end in ["\n", "\r"] {
+        let error = source(&format!("region = 'EU868'{end}node.cookie = aWm4Qz81")).unwrap_err();
+        let error = error.to_string();
+        assert!(error.contains("needs quotes") && !error.contains("aWm4Qz81"), "{error}");
+    }
+    assert!(source("\n\na = b").unwrap_err().to_string().contains("line 3"));
+}
+
+#[test]
+fn seeds_without_discovery_get_a_warning() {
+    let remarks = |more: &str| {
+        let text = format!("region = 'EU868'\ncluster.static.seeds = 'h1,h2'\n{more}");
+        source(&text).unwrap().finish().unwrap().remarks.len()
+    };
+    assert_eq!([remarks(""), remarks("cluster.discovery = 'static'")], [1, 0]);
+}

@@ -46,7 +46,10 @@ impl Dns {
             let ttl = found.as_ref().map_or(Duration::ZERO, |(_, ttl)| *ttl);
             board.post(match found {
                 Ok((addresses, _)) => Ok(Finding { addresses, obstacle: None }),
-                Err(why) => Err(format!("DNS gives no answer for {}: {why}", self.name)),
+                Err(why) => Err(format!(
+                    "DNS gives no answer for {}: {why}; see cluster.dns.server or /etc/resolv.conf",
+                    self.name
+                )),
             });
             pause(board, asked, ttl.clamp(ASK_EVERY.0, ASK_EVERY.1)).await;
         }

@@ -107,7 +107,10 @@ impl K8s {
         let (pods, others): (Vec<Pod<'_>>, Vec<_>) =
             pods.partition(|(ip, _)| ip.contains(':') == self.is_ipv6);
         if let ([], [(ip, _), ..]) = (&pods[..], &others[..]) {
-            return Err(format!("the pods have addresses like {ip:?}: see node.proto_dist"));
+            return Err(format!(
+                "the pods have addresses like {ip:?}: node.proto_dist must be inet_tcp for IPv4, \
+                 and inet6_tcp for IPv6"
+            ));
         }
         let host = |(ip, hostname): Pod<'_>| match (&self.addressing, hostname) {
             (Addressing::Dashed(domain), _) => format!("{}.{domain}", ip.replace(['.', ':'], "-")),

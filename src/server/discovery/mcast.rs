@@ -17,6 +17,9 @@ use super::notice;
 
 /// Time between two beacons of a node.
 const BEACON_EVERY: Duration = Duration::from_secs(1);
+/// A node joins the group anew after this many beacons. When a network interface is deleted and
+/// made again, the old socket hears nothing and reports no error.
+const BEACONS_PER_SOCKET: u32 = 5;
 
 /// The settings `cluster.mcast.*`.
 #[derive(Clone, Debug)]
@@ -34,9 +37,16 @@ pub(crate) struct Mcast {
 
 impl Mcast {
     pub(super) async fn run(&self, board: &Board) {
+        let (began, mut heard, mut joined) = (Instant::now(), Heard::default(), None);
         loop {
-            let error = match self.join() {
-                Ok(socket) => self.exchange(&socket, board).await,
+            // The new socket joins before the old one closes, so the machine stays in the group.
+            let error = match self.join(joined.is_none()) {
+                Ok(socket) => {
+                    match self.exchange(joined.insert(socket), board, began, &mut heard).await {
+                        Ok(()) => continue,
+                        Err(error) => error,
+                    }
+                }
                 Err(error) => error,
             };
             let advice = if error.kind() == io::ErrorKind::AddrInUse {
@@ -50,7 +60,9 @@ impl Mcast {
     }
 
     /// Binds the first free port, and joins the group. Nodes on one machine share a port.
-    fn join(&self) -> io::Result<UdpSocket> {
+    ///
+    /// * `is_first`: whether the node has not joined the group before.
+    fn join(&self, is_first: bool) -> io::Result<UdpSocket> {
         for (taken, port) in self.ports.iter().enumerate() {
             let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
             socket.set_reuse_address(true)?;
@@ -63,7 +75,7 @@ impl Mcast {
             socket.set_multicast_ttl_v4(self.ttl.into())?;
             socket.set_multicast_loop_v4(self.loops)?;
             socket.set_nonblocking(true)?;
-            if taken > 0 {
+            if taken > 0 && is_first {
                 let busy = &self.ports[..taken];
                 tracing::warn!(?busy, port, "a multicast port is in use: this node takes the next");
             }
@@ -72,19 +84,24 @@ impl Mcast {
         Err(io::ErrorKind::AddrInUse.into())
     }
 
-    /// Sends and receives beacons until the socket fails.
-    async fn exchange(&self, socket: &UdpSocket, board: &Board) -> io::Error {
-        let began = Instant::now();
+    /// Sends [`BEACONS_PER_SOCKET`] beacons, and receives those of other nodes meanwhile.
+    ///
+    /// * `began`: the origin of the times in `heard`.
+    async fn exchange(
+        &self,
+        socket: &UdpSocket,
+        board: &Board,
+        began: Instant,
+        heard: &mut Heard,
+    ) -> io::Result<()> {
         let now = || clock::Instant::ZERO + began.elapsed();
         // One byte more shows that a datagram is too long.
-        let (mut heard, mut buffer) = (Heard::default(), [0; BEACON_BYTES_MAX + 1]);
-        loop {
+        let mut buffer = [0; BEACON_BYTES_MAX + 1];
+        for _ in 0..BEACONS_PER_SOCKET {
             let own = notice(board).await;
             let beacon = own.beacon_key.seal(&own.address);
             for port in self.ports.iter().filter(|_| own.posture != Posture::Apart) {
-                if let Err(error) = socket.send_to(&beacon, (self.group, *port)).await {
-                    return error;
-                }
+                socket.send_to(&beacon, (self.group, *port)).await?;
             }
             let until = Instant::now() + BEACON_EVERY;
             while Instant::now() < until {
@@ -93,11 +110,12 @@ impl Mcast {
                         Some(address) => heard.note(now(), address),
                         None => board.count_ignored(),
                     },
-                    Ok(Err(error)) => return error,
+                    Ok(Err(error)) => return Err(error),
                     Err(_) => {}
                 }
             }
             board.post(Ok(Finding { addresses: heard.addresses(now()), obstacle: None }));
         }
+        Ok(())
     }
 }

@@ -77,6 +77,13 @@ fn creatable(data: &Path) -> Finding {
     }
 }
 
+/// Checks a file of settings that contains a cookie or a password.
+pub(super) fn open_settings(path: &Path) -> Option<Finding> {
+    let (mode, path) = (fs::metadata(path).ok()?.mode(), path.display());
+    let text = format!("all users may read {path}, which has a cookie or a password");
+    (mode & 0o004 != 0).then(|| Verdict::Warning.of("rights", text, format!("chmod o= {path}")))
+}
+
 /// Checks an existing data folder that belongs to the user id `owner`.
 fn within(data: &Path, owner: u32, runs: bool) -> Vec<Finding> {
     let (me, shown) = (rustix::process::geteuid().as_raw(), data.display());

@@ -76,7 +76,15 @@ pub(crate) fn examine(config: &Config, no_region: Option<String>) -> std::io::Re
     let node = node.as_ref();
     let differs = node.is_some_and(|node| node.has_other_settings(config));
     let mut findings = vec![settings(node.is_some(), differs, no_region), state];
+    let remark =
+        |text: &&str| Verdict::Warning.of("settings", (*text).into(), "check these settings");
+    findings.extend(config.remarks.iter().map(remark));
     findings.extend(node.map(Node::discovery).unwrap_or_default());
+    if node.is_none() && config.serve.cluster.discovery.provider.is_some() {
+        let text = "not checked, and neither are the nodes that it would find".to_owned();
+        findings.push(Verdict::Skipped.of("discovery", text, "start the node, and run this again"));
+    }
+    findings.extend(config.secrets_file.as_deref().and_then(files::open_settings));
     findings.extend(files::rights(config, node.is_some()));
     findings.extend(files::disk(config));
     findings.extend(config.tls.iter().flat_map(|tls| files::certificates(tls.files())));

@@ -93,7 +93,8 @@ pub(super) async fn examine(
         visits.first()
     {
         let text = "the running node has another cookie than these settings".to_owned();
-        let advice = format!("{SAME_SETTINGS}; a changed cookie needs a restart of the node");
+        let advice =
+            format!("{SAME_SETTINGS}; after a rotation, put the new cookie into the setting");
         no_cookie = Some(Verdict::Warning.of("cookie", text, advice));
         // The doctor's cookie says nothing about that of the node.
         for (_, seen) in &mut visits {

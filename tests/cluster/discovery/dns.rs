@@ -116,8 +116,8 @@ fn discovery_partial_unreachable() {
     configure(&mut nodes, "cluster.expect = 4");
     nodes[3].spawn();
     reports(&nodes[3], "a new one needs 3 nodes, of which 1 can be reached");
-    let (_, health) = nodes[3].get("/health/ready").unwrap();
-    assert!(health.contains("cluster.expect"), "{health}");
+    let says_why = || nodes[3].get("/health/ready").unwrap().1.contains("cluster.expect");
+    wait("the health says why", &nodes, says_why);
     nodes[3].signal("STOP");
     let id = start_as_one(&mut nodes[..3]);
     reports(&nodes[0], "no answer");
@@ -222,4 +222,51 @@ fn the_guide_with_node_dns_starts_a_cluster() {
     }
     start_as_one(&mut nodes);
     reports(&nodes[0], &format!("{}:{}", hosts[2], 6_900 + nodes[2].port_offset()));
+}
+
+/// Two of three nodes are empty and have an outdated cookie. They must not found a second cluster.
+#[test]
+fn empty_nodes_with_another_cookie_wait_beside_the_cluster() {
+    let mut nodes = machines(3);
+    let all = records(&nodes);
+    let _dns = served(&mut nodes, &all);
+    nodes[0].set("cluster.expect", "1");
+    start_as_one(&mut nodes[..1]);
+    configure(&mut nodes[1..], &format!("cluster.cookie = {}", COOKIE.to_lowercase()));
+    nodes[1..].iter_mut().for_each(Tern::spawn);
+    reports(&nodes[1], "no cluster yet\"");
+    nodes[1..].iter().for_each(|node| reports(node, "has another cookie or another cluster.name"));
+    // Two nodes of three found a cluster after five seconds. Nothing must happen instead.
+    std::thread::sleep(Duration::from_secs(8));
+    nodes[1..].iter().for_each(|node| assert_eq!(node.get("/health/ready").unwrap().0, 503));
+}
+
+/// The first start has a misspelt name, and each node draws a password for the first user.
+#[test]
+fn a_misspelt_name_is_named_and_leaves_no_wrong_password() {
+    let mut nodes = machines(2);
+    let all = records(&nodes);
+    let _dns = served(&mut nodes, &all);
+    configure(&mut nodes, "cluster.dns.name = ndoes.test\ncluster.expect = 2");
+    nodes.iter_mut().for_each(Tern::spawn);
+    nodes.iter().for_each(|node| reports(node, "ndoes.test has no address"));
+    nodes.iter_mut().for_each(Tern::kill);
+    configure(&mut nodes, "cluster.dns.name = nodes.test");
+    start_as_one(&mut nodes);
+    let has_password = |node: &&Tern| node.data().join("admin.password").exists();
+    wait("one password", &nodes, || nodes.iter().filter(has_password).count() == 1);
+}
+
+/// The machine has one network and no default route, and its host name is of no use to others.
+#[test]
+fn a_node_without_a_default_route_finds_its_own_address() {
+    let network = match Network::build(0) {
+        Ok(network) => network,
+        Err(why) => return println!("skipped: {why}"),
+    };
+    network.enter();
+    let mut nodes = vec![nameless()];
+    let _dns = served(&mut nodes, &[record(Network::hub())]);
+    nodes[0].spawn();
+    reports(&nodes[0], &format!("ekka@{}", Network::hub()));
 }

@@ -124,7 +124,10 @@ fn etcd_down_after_forming() {
     nodes.iter_mut().for_each(Tern::kill);
     nodes[3].spawn();
     reports(&nodes[3], "etcd says that this cluster exists");
-    nodes[..3].iter_mut().for_each(Tern::spawn);
+    // A member without a majority also tells what it finds.
+    nodes[0].spawn();
+    reports(&nodes[0], "\"liveNodes\":[\"tern@");
+    nodes[1..3].iter_mut().for_each(Tern::spawn);
     assert_eq!(are_one(&nodes), id);
 }
 

@@ -60,26 +60,46 @@ fn leave_disables_discovery() {
     assert!(nodes[2].ok(&["discovery", "enable"]).contains("enabled already"));
 }
 
-/// The nodes share one machine. Each takes the first free port of the range.
+/// The nodes share one machine, and the list names no ports. The first node is wiped later.
 #[test]
-fn the_guide_with_a_list_and_a_range_of_ports_starts_a_cluster() {
-    let host = machines(1)[0].peers().ip();
+fn the_guide_with_a_list_of_names_at_one_address_starts_a_cluster() {
+    let network = match Network::build(0) {
+        Ok(network) => network,
+        Err(why) => return println!("skipped: {why}"),
+    };
+    network.enter();
     let mut nodes = vec![nameless(), nameless()];
-    for (node, name) in nodes.iter_mut().zip(["emq1", "ekka2"]) {
-        let first = 29_000 - node.port_offset();
-        node.set("listen.peers", &format!("{host}:1"));
-        node.set("node.name", &format!("{name}@{host}"));
-        node.set("node.dist_listen_min", &first.to_string());
-        node.set("node.dist_listen_max", &(first + 9).to_string());
-    }
-    let lines = format!(
-        "cluster.discovery = static
-         cluster.static.seeds = emq1@{host}:29000,ekka2@{host}:29001
-         cluster.autoheal = on
-         cluster.autoclean = 5m"
-    );
-    configure(&mut nodes, &lines);
+    nodes[0].use_usual_ports();
+    nodes[0].set("node.name", "emq1@127.0.0.1");
+    nodes[1].set("node.name", "ekka2@127.0.0.1");
+    let lines = "node.dist_listen_min = 6369
+                 node.dist_listen_max = 7369
+                 cluster.discovery = static
+                 cluster.static.seeds = emq1@127.0.0.1,ekka2@127.0.0.1
+                 cluster.autoheal = on
+                 cluster.autoclean = 5m";
+    configure(&mut nodes, lines);
     start_as_one(&mut nodes);
+    nodes[0].kill();
+    std::fs::remove_dir_all(nodes[0].data()).unwrap();
+    nodes[0].spawn();
+    reports(&nodes[0], "has no majority");
+}
+
+/// A new node has the name of the only member, which it asks for admission.
+#[test]
+fn a_new_node_does_not_replace_a_running_member_with_its_name() {
+    let mut nodes = machines(2);
+    for node in &mut nodes {
+        node.set("node.host", &node.peers().ip().to_string());
+    }
+    configure(&mut nodes, "node.name = tern@pod-1");
+    let first = nodes[0].peers().to_string();
+    nodes[1].set("cluster.join", &first);
+    start_as_one(&mut nodes[..1]);
+    nodes[1].spawn();
+    wait("the refusal", &nodes, || nodes[1].log().contains("the same name exists already"));
+    assert_eq!(get(&nodes[0], "/api/v1/cluster")["members"].as_array().unwrap().len(), 1);
 }
 
 /// Links are encrypted in every mode, so a mode with TLS only says that it needs no certificate.

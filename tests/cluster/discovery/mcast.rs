@@ -100,3 +100,30 @@ fn mcast_port_busy() {
     start_as_one(&mut nodes);
     assert!(nodes[0].log().contains("a multicast port is in use"), "{}", nodes[0].log());
 }
+
+/// The node starts before its machine has a network. Later the interface is made anew.
+#[test]
+fn a_node_waits_for_its_network_and_follows_a_new_interface() {
+    let network = match Network::build(0) {
+        Ok(network) => network,
+        Err(why) => return println!("skipped: {why}"),
+    };
+    network.enter();
+    let ip = |line: &str| Command::new("ip").args(line.split(' ')).output().unwrap().stdout;
+    let connect = || {
+        ip("link add bridge up type bridge");
+        ip(&format!("address add {}/24 dev bridge", Network::hub()));
+        ip("route add default dev bridge");
+    };
+    let has_joined = || String::from_utf8_lossy(&ip("maddress")).contains(&GROUP.to_string());
+    ip("link del bridge");
+    let mut nodes = vec![nameless()];
+    configure(&mut nodes, "cluster.discovery = mcast");
+    nodes[0].spawn();
+    wait("it waits", &nodes, || nodes[0].log().contains("no network address"));
+    connect();
+    reports(&nodes[0], &format!("tern@{}", Network::hub()));
+    ip("link del bridge");
+    connect();
+    wait("it joins the group again", &nodes, has_joined);
+}
