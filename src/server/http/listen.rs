@@ -53,6 +53,8 @@ pub struct HttpSettings {
     pub head_time_max: Duration,
     /// Longest time for the body of a request.
     pub body_time_max: Duration,
+    /// How long a WebSocket can be idle before the server sends a ping.
+    pub ping_every: Duration,
 }
 
 impl Default for HttpSettings {
@@ -65,6 +67,7 @@ impl Default for HttpSettings {
             head_bytes_max: 32 * 1024,
             head_time_max: Duration::from_secs(30),
             body_time_max: Duration::from_secs(20),
+            ping_every: Duration::from_secs(15),
         }
     }
 }
@@ -114,7 +117,7 @@ impl HttpServer {
     /// * Errors: a TCP address is already in use, or the Unix socket cannot be created.
     pub async fn start(node: NodeHandle, settings: HttpSettings) -> Result<Self, HttpError> {
         let data = settings.socket.as_ref().and_then(|socket| socket.parent());
-        let app = App::new(node, data.map(Path::to_owned), settings.body_time_max);
+        let app = App::new(node, data.map(Path::to_owned), &settings);
         let web = Web {
             routes: router(&app),
             app,

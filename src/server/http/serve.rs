@@ -18,6 +18,7 @@ use serde_json::Value;
 use super::answer::{error_answer, json_answer, outcome_answer, plain_error, with_type};
 use super::count::Counts;
 use super::json::parse_body;
+use super::listen::HttpSettings;
 use super::params::Params;
 use super::route::{Form, Route, Verb};
 use super::{backup, openapi, servers, socket, stale, stream, table, table_cluster, table_own};
@@ -49,6 +50,8 @@ pub(super) struct App {
     /// Path of the data folder, whose disk `/api/servers` shows.
     pub(super) data: Option<PathBuf>,
     body_time_max: Duration,
+    /// How long a WebSocket can be idle before the server sends a ping.
+    pub(super) ping_every: Duration,
 }
 
 impl App {
@@ -56,13 +59,14 @@ impl App {
     pub(super) fn new(
         node: NodeHandle,
         data: Option<PathBuf>,
-        body_time_max: Duration,
+        settings: &HttpSettings,
     ) -> Arc<Self> {
         let mut routes = table::field_routes();
         routes.extend(table_own::own_routes());
         routes.extend(table_cluster::cluster_routes());
         let routes = routes.into_iter().map(Arc::new).collect();
-        Arc::new(Self { node, counts: Counts::default(), routes, data, body_time_max })
+        let HttpSettings { body_time_max, ping_every, .. } = *settings;
+        Arc::new(Self { node, counts: Counts::default(), routes, data, body_time_max, ping_every })
     }
 
     /// Counts a refusal, and shows it in the live view from time to time. Ordinary refusals like

@@ -19,10 +19,9 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::answer::{error_answer, plain_error};
 use super::serve::{App, Asked};
 
-/// Time without a message from the client after which the server sends a ping.
-const PING_EVERY: Duration = Duration::from_secs(15);
-/// A client that sends nothing for this time, not even a pong, counts as disconnected.
-const SILENT_MAX: Duration = Duration::from_secs(45);
+/// The server drops a client that has left this many consecutive pings unanswered. The client's
+/// silence alone proves nothing, because the server sends no pings while events flow.
+const PINGS_UNANSWERED_MAX: u32 = 2;
 /// Time limit for a client to accept a message.
 const SEND_MAX: Duration = Duration::from_secs(10);
 /// Time limit for a client to accept the last messages and the close reason.
@@ -113,7 +112,7 @@ impl Feed {
     }
 
     async fn converse(&mut self, socket: &mut WebSocket, first: Vec<String>) -> End {
-        let mut heard = Instant::now();
+        let mut unanswered = 0;
         let mut ready = first;
         loop {
             for text in ready.drain(..) {
@@ -127,7 +126,7 @@ impl Feed {
                     }
                 }
             }
-            ready = match self.next_page(socket, &mut heard).await {
+            ready = match self.next_page(socket, &mut unanswered).await {
                 Ok(ready) => ready,
                 Err(end) => return end,
             };
@@ -138,10 +137,11 @@ impl Feed {
     async fn next_page(
         &mut self,
         socket: &mut WebSocket,
-        heard: &mut Instant,
+        unanswered: &mut u32,
     ) -> Result<Vec<String>, End> {
+        let ping_every = self.app.ping_every;
         let mut asking = Box::pin(self.ask());
-        let mut ping_at = Instant::now() + PING_EVERY;
+        let mut ping_at = Instant::now() + ping_every;
         loop {
             let word = tokio::select! {
                 biased;
@@ -154,14 +154,15 @@ impl Feed {
                 // messages.
                 Ok(Some(Ok(
                     Message::Text(_) | Message::Binary(_) | Message::Ping(_) | Message::Pong(_),
-                ))) => *heard = Instant::now(),
-                Err(_) if heard.elapsed() >= SILENT_MAX => return Err(End::Gone),
+                ))) => *unanswered = 0,
+                Err(_) if *unanswered >= PINGS_UNANSWERED_MAX => return Err(End::Gone),
                 Err(_) => {
                     let ping = socket.send(Message::Ping(Bytes::new()));
                     if !matches!(timeout(SEND_MAX, ping).await, Ok(Ok(()))) {
                         return Err(End::Gone);
                     }
-                    ping_at = Instant::now() + PING_EVERY;
+                    *unanswered += 1;
+                    ping_at = Instant::now() + ping_every;
                 }
             }
         }

@@ -52,6 +52,7 @@ async fn server(node: NodeHandle, socket: Option<std::path::PathBuf>) -> HttpSer
         head_bytes_max: 16 * 1024,
         head_time_max: Duration::from_millis(1_500),
         body_time_max: Duration::from_millis(300),
+        ..HttpSettings::default()
     };
     HttpServer::start(node, settings).await.unwrap()
 }
@@ -328,7 +329,7 @@ async fn every_route_is_described() {
     let http = server(handle.clone(), None).await;
     let (status, document) = call(&http, "GET", "/openapi.json", "", "").await;
     assert_eq!(status, 200);
-    let app = App::new(handle, None, Duration::from_secs(1));
+    let app = App::new(handle, None, &HttpSettings::default());
     assert!(app.routes.len() > 70);
     for route in &app.routes {
         let described = &document["paths"][route.path][route.verb.name()];

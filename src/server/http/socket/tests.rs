@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use node::api::wire::{EventItem, EventPage};
+use tokio::io::AsyncReadExt as _;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::{Error, Message as Said};
@@ -63,6 +64,10 @@ fn node(log: &Arc<Log>) -> NodeHandle {
 }
 
 async fn server(log: &Arc<Log>) -> HttpServer {
+    pinging_server(log, HttpSettings::default().ping_every).await
+}
+
+async fn pinging_server(log: &Arc<Log>, ping_every: Duration) -> HttpServer {
     let settings = HttpSettings {
         https: None,
         listen: vec!["127.0.0.1:0".parse().unwrap()],
@@ -71,6 +76,7 @@ async fn server(log: &Arc<Log>) -> HttpServer {
         head_bytes_max: 16 * 1024,
         head_time_max: Duration::from_secs(2),
         body_time_max: Duration::from_secs(1),
+        ping_every,
     };
     HttpServer::start(node(log), settings).await.unwrap()
 }
@@ -168,4 +174,37 @@ async fn a_client_that_does_not_read_is_closed_with_a_reason() {
     assert_eq!(close.code, CloseCode::Again);
     assert!(close.reason.as_str().contains("after="), "{close:?}");
     assert!(got < 5_000, "{got} messages of 20 kB waited for one client");
+}
+
+/// Returns the next message, or `None` if the server has dropped the connection.
+async fn next(client: &mut Client) -> Option<Said> {
+    timeout(Duration::from_secs(20), client.next()).await.expect("in time")?.ok()
+}
+
+#[tokio::test]
+async fn a_client_stays_connected_when_a_long_flow_of_events_pauses() {
+    let (log, ping_every) = (Arc::new(Log::default()), Duration::from_millis(500));
+    let http = pinging_server(&log, ping_every).await;
+    let mut client = connect(&http, "?after=0", "good").await.unwrap();
+    // The server sends no pings while events flow, so the client has no reason to send anything.
+    let since = Instant::now();
+    while since.elapsed() < ping_every * (PINGS_UNANSWERED_MAX + 1) {
+        let wanted = log.last.fetch_add(1, Ordering::Relaxed) + 1;
+        assert_eq!(sequence(&mut client).await, wanted);
+    }
+    for _ in 0..=PINGS_UNANSWERED_MAX {
+        assert_eq!(next(&mut client).await, Some(Said::Ping(Bytes::new())));
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_answers_no_ping_is_dropped() {
+    let log = Arc::new(Log::default());
+    let http = pinging_server(&log, Duration::from_millis(100)).await;
+    let mut client = connect(&http, "?after=0", "good").await.unwrap();
+    // The test reads the TCP stream directly, because the client library would answer the pings.
+    let mut bytes = Vec::new();
+    let closed = timeout(Duration::from_secs(20), client.get_mut().read_to_end(&mut bytes)).await;
+    closed.expect("the server closes the connection").unwrap();
+    assert_eq!(bytes, [0x89, 0, 0x89, 0], "two empty pings");
 }
