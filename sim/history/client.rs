@@ -197,7 +197,7 @@ impl ClientOracle {
                 let sent = self.sent.get(key).is_some_and(|values| values.contains(value));
                 if !sent {
                     wrong.push(format!(
-                        "phantom: {feed} shows {client} {value} of {key}, which nobody sent"
+                        "phantom: {feed} shows {client} {value} of {key}, which no client sent"
                     ));
                 }
                 wrong.extend(cursor.and_then(|cursor| self.advance(client, feed, cursor)));

@@ -197,7 +197,8 @@ impl OneLog {
         if before > through {
             return Some(format!("takes a snapshot up to {through} after one up to {before}"));
         }
-        (through > last).then(|| format!("a snapshot up to {through}, nobody has applied that"))
+        (through > last)
+            .then(|| format!("a snapshot up to {through}, but no node has applied that"))
     }
 
     fn applied(&mut self, name: &str, index: u64, entry: Entry) -> Option<String> {
@@ -361,6 +362,6 @@ mod tests {
         violated([applied("n1", 1, 1, 11)], "applies 1 after");
         violated([applied("n2", 2, 1, 12)], "its log ends at 1");
         violated([raft("n1", RaftStep::Purged(1))], "its snapshot ends at 0");
-        violated([raft("n1", RaftStep::Snapshot(7))], "nobody has applied that");
+        violated([raft("n1", RaftStep::Snapshot(7))], "but no node has applied that");
     }
 }

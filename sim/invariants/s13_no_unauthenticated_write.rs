@@ -59,17 +59,17 @@ impl NoUnauthenticatedWrite {
     fn uplink(&self, uplink: &AcceptUplink) -> Option<String> {
         let AcceptUplink { dev_eui, f_cnt, f_port, data, confirmed, .. } = uplink;
         let frame = (*dev_eui, *f_cnt, *f_port, data.clone(), *confirmed);
-        (!self.sent.contains(&frame)).then(|| format!("nobody sent the uplink {frame:02x?}"))
+        (!self.sent.contains(&frame)).then(|| format!("no device sent the uplink {frame:02x?}"))
     }
 
     fn join(&self, join: &AcceptJoin) -> Option<String> {
         let asked = (join.join_eui, join.dev_eui, join.dev_nonce);
-        (!self.asked.contains(&asked)).then(|| format!("nobody asked to join with {asked:?}"))
+        (!self.asked.contains(&asked)).then(|| format!("no device asked to join with {asked:?}"))
     }
 
     fn receptions(&self, receptions: &[Reception]) -> Option<String> {
         let unknown = receptions.iter().find(|one| !self.gateways.contains(&one.gateway))?;
-        Some(format!("heard by gateway {}, which nobody registered", unknown.gateway))
+        Some(format!("heard by gateway {}, which is not registered", unknown.gateway))
     }
 
     fn plan(&self, plan: &PlanDownlink) -> Option<String> {
@@ -166,6 +166,6 @@ mod tests {
         ];
         let found = judge(&mut NoUnauthenticatedWrite::default(), history);
         assert_eq!(found.len(), 2, "{found:?}");
-        assert!(found[0].contains("nobody registered") && found[1].contains("never left"));
+        assert!(found[0].contains("is not registered") && found[1].contains("never left"));
     }
 }

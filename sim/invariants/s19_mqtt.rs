@@ -206,7 +206,7 @@ impl Mqtt {
             if self.flood.is_lost(&message.payload) {
                 return Vec::new();
             }
-            return vec![format!("phantom: {name} got {message:?}, which nobody has said")];
+            return vec![format!("phantom: {name} got {message:?}, which no client has published")];
         };
         let mut wrong = Vec::new();
         if said.topic.as_str() != message.topic {

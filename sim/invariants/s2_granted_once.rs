@@ -75,7 +75,7 @@ impl GrantedOnce {
         }
         numbers.left.insert(number, whole.bytes.clone());
         let Some(home) = numbers.granted.home(number) else {
-            return Some(format!("{number} of {of:?} left, and nobody was granted it"));
+            return Some(format!("{number} of {of:?} left, and no node was granted it"));
         };
         if late {
             return None;
@@ -173,7 +173,7 @@ mod tests {
         let twice = found([granted(1, 1, 0, 16), granted(2, 2, 15, 31)]);
         assert!(twice.len() == 1 && twice[0].contains("a part was to (1, 1)"), "{twice:?}");
         let never = found([granted(1, 1, 0, 16), frame(16, b"sixteen")]);
-        assert!(never.len() == 1 && never[0].contains("nobody was granted it"), "{never:?}");
+        assert!(never.len() == 1 && never[0].contains("no node was granted it"), "{never:?}");
         let turned = found([granted(1, 1, 0, 16), frame(1, b"one"), frame(0, b"zero")]);
         assert!(turned.len() == 1 && turned[0].contains("left after 1"), "{turned:?}");
         let two = found([granted(1, 1, 0, 16), frame(0, b"zero"), frame(0, b"null")]);

@@ -55,7 +55,7 @@ impl DevNonceOnce {
             return Some(format!("a second session {session:?} for {request:?}, after {first:?}"));
         }
         if !self.asked.contains(&request) {
-            return Some(format!("session {session:?} for {request:?}, which nobody asked for"));
+            return Some(format!("session {session:?} for {request:?}, which no device asked for"));
         }
         self.rises(request, session.0)
     }

@@ -89,7 +89,7 @@ impl DownlinkQueue {
 
     fn sent(&mut self, device: DevEui, payload: &Bytes, number: (DevAddr, u32)) -> Option<String> {
         let Some(item) = self.items.get_mut(&(device, payload.clone())) else {
-            return Some(format!("phantom: nobody queued {payload:02x?} for {device}"));
+            return Some(format!("phantom: no client queued {payload:02x?} for {device}"));
         };
         let first = item.numbers.is_empty();
         if !item.numbers.insert(number) {

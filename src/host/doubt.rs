@@ -239,7 +239,7 @@ impl<W: World> Doubtful<'_, W> {
     fn tell(&self, missing: &BTreeSet<u64>, names: &BTreeMap<u64, String>) {
         let name = |id: &u64| names.get(id).cloned().unwrap_or_else(|| format!("member {id}"));
         let missing = missing.iter().map(name).collect::<Vec<_>>().join(", ");
-        let missing = if missing.is_empty() { "nobody" } else { &missing };
+        let missing = if missing.is_empty() { "none" } else { &missing };
         let why = format!(
             "this data folder is a copy or an older state of itself, so this node may have \
              forgotten what it had confirmed; it keeps its data and does not vote. It goes on by \
@@ -324,7 +324,7 @@ impl<W: World> Doubtful<'_, W> {
         claim(self.disk.database())?.into_iter().for_each(|op| batch.push(op));
         self.disk.commit(batch).await?;
         tracing::info!(
-            "this data folder is a copy, and nobody knows more: the node goes on with it"
+            "this data folder is a copy, but no member has newer data: the node goes on with it"
         );
         Ok(boot)
     }

@@ -198,7 +198,7 @@ impl Queues {
         let known = self.knew(call, name).cloned();
         let Some(item) = self.item(call, name) else {
             return Some(format!(
-                "phantom: {client} is shown {name} of {key}, which nobody queued"
+                "phantom: {client} is shown {name} of {key}, which no client queued"
             ));
         };
         if let Some(why) = item.shown(client) {
@@ -227,7 +227,9 @@ impl Queues {
         self.learn(call, name, Stage::Gone, now.1, How::Saw("that it was gone".to_owned()));
         let taken = self.keys.get(key).is_some_and(|written| written.may_be_taken(name));
         (!self.hands_out && !taken).then(|| {
-            format!("{client} is shown no {name} of {key}, though nobody may have taken it, {how}")
+            format!(
+                "{client} is shown no {name} of {key}, though nothing can have removed it, {how}"
+            )
         })
     }
 

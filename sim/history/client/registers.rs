@@ -116,7 +116,7 @@ impl Registers {
         let write = self.keys.get_mut(key).and_then(|written| written.values.get_mut(value));
         let Some(write) = write else {
             return Some(format!(
-                "phantom: {client} is shown {value} of {key}, which nobody wrote"
+                "phantom: {client} is shown {value} of {key}, which no client wrote"
             ));
         };
         if let Some(why) = write.shown(client) {
@@ -144,7 +144,7 @@ impl Registers {
         let perhaps = deletions.values().filter(|one| !one.refused && !one.is_before(at));
         let Some(earliest) = perhaps.map(|deletion| deletion.call).min() else {
             return Some(format!(
-                "{client} is shown no {key}, though nobody may have deleted it, {how}"
+                "{client} is shown no {key}, though no client can have deleted it, {how}"
             ));
         };
         self.raise(call, earliest, now.1, How::Saw("that it was deleted".to_owned()));

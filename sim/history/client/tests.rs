@@ -119,10 +119,10 @@ fn what_was_written_is_seen_while_it_is_being_written_and_later() {
 
 #[test]
 fn phantoms_and_refused_writes_are_caught() {
-    wrong(written("a", "b").ask("r", (30, 31), Get, value("c")), "which nobody wrote");
+    wrong(written("a", "b").ask("r", (30, 31), Get, value("c")), "which no client wrote");
     wrong(
         tale().ask("r", (0, 1), Get, value("a")).ask("w", (2, 3), Create(text("a")), Done),
-        "nobody",
+        "which no client wrote",
     );
     let refused = tale().ask("w", (0, 9), Create(text("a")), NotDone);
     wrong(refused.ask("r", (20, 21), Get, value("a")), "which was refused");
@@ -176,12 +176,12 @@ fn absence_needs_a_deletion_that_may_have_come_later() {
         let gone = written("a", "b").ask("r", (30, 31), Get, value("b"));
         gone.ask("x", times, Delete, output).ask("r", (60, 61), Get, NotFound)
     };
-    wrong(gone.ask("r", (60, 61), Get, NotFound), "nobody may have deleted it");
+    wrong(gone.ask("r", (60, 61), Get, NotFound), "no client can have deleted it");
     fine(deleted((40, 50), Some(Done)));
     fine(deleted((40, 50), None));
     fine(deleted((1, 22), Some(Done)));
-    wrong(deleted((40, 50), Some(NotDone)), "nobody may have deleted it");
-    wrong(deleted((1, 12), Some(Done)), "nobody may have deleted it");
+    wrong(deleted((40, 50), Some(NotDone)), "no client can have deleted it");
+    wrong(deleted((1, 12), Some(Done)), "no client can have deleted it");
     fine(tale().ask("r", (0, 1), Get, NotFound).ask("r", (2, 3), Delete, NotFound));
     let update = written("a", "b").ask("w", (40, 41), Update(text("c")), NotFound);
     wrong(update, "after it wrote b itself: its own writes");
@@ -246,9 +246,9 @@ fn queue_items_go_one_way() {
 
 #[test]
 fn queue_phantoms_and_doubles_are_caught() {
-    wrong(queued().queue("r", (20, 21), List, items("a b c")), "which nobody queued");
+    wrong(queued().queue("r", (20, 21), List, items("a b c")), "which no client queued");
     wrong(queued().queue("r", (20, 21), List, items("a b a")), "a of queue of 1 twice");
-    wrong(queued().queue("x", (20, 29), Cancel(text("c")), QueueOutput::Done), "nobody queued");
+    wrong(queued().queue("x", (20, 29), Cancel(text("c")), QueueOutput::Done), "no client queued");
     let refused = tale().queue("w", (0, 9), Enqueue(text("a")), QueueOutput::NotDone);
     wrong(refused.queue("r", (20, 21), List, items("a")), "which was refused");
 }
@@ -268,17 +268,17 @@ fn a_writer_knows_what_it_did_to_a_queue() {
 #[test]
 fn the_queue_of_a_silent_device_loses_nothing_by_itself() {
     let listed = |tale: Tale| tale.queue("w", (30, 31), List, items("b")).judge(false);
-    one(&listed(queued()), "nobody may have taken it, after it queued it itself");
+    one(&listed(queued()), "nothing can have removed it, after it queued it itself");
     let asked =
         |output: Option<QueueOutput>| queued().queue("x", (20, 29), Cancel(text("a")), output);
     assert_eq!(listed(asked(Some(QueueOutput::Done))), Vec::<String>::new());
     assert_eq!(listed(asked(None)), Vec::<String>::new());
-    one(&listed(asked(Some(QueueOutput::NotDone))), "nobody may have taken it");
+    one(&listed(asked(Some(QueueOutput::NotDone))), "nothing can have removed it");
     let flushed = queued().queue("x", (1, 29), Flush, None);
     assert_eq!(listed(flushed), Vec::<String>::new());
     let before = tale().queue("x", (0, 1), Flush, QueueOutput::Done);
     let before = before.queue("w", (5, 9), Enqueue(text("a")), QueueOutput::Done);
-    one(&before.queue("w", (30, 31), List, items("")).judge(false), "nobody may have taken it");
+    one(&before.queue("w", (30, 31), List, items("")).judge(false), "nothing can have removed it");
 }
 
 fn opened(after: Option<u64>) -> ClientFact {
@@ -304,5 +304,5 @@ fn a_feed_goes_forward_within_a_connection_and_may_repeat_after_one() {
     one(&fed([opened(None), shown(4, "x"), shown(4, "x")]), "events shows c 4 after 4");
     one(&fed([opened(None), shown(4, "x"), shown(3, "y")]), "events shows c 3 after 4");
     one(&fed([opened(Some(4)), shown(4, "x")]), "events shows c 4 after 4");
-    one(&fed([opened(None), shown(4, "z")]), "z of device 1, which nobody sent");
+    one(&fed([opened(None), shown(4, "z")]), "z of device 1, which no client sent");
 }
