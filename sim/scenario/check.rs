@@ -7,7 +7,8 @@ use std::time::Duration;
 use lorawan::Region;
 
 use crate::error::{ScenarioError, hint, one_line, quote};
-use crate::fault::{Fault, FaultKind, Key};
+use crate::fault::{Fault, FaultKind};
+use crate::fault_key::Key;
 use crate::{Lines, Scenario, named};
 
 /// Maximum drift of a simulated clock, in parts per million. Real quartz clocks drift far less.

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::fault_key::Key;
 use crate::value::{Numbers, Share, Span, SpanRange};
 
 /// The kind of a simulated fault.
@@ -288,86 +289,6 @@ pub struct Fault {
     /// Makes the partition begin and end repeatedly. The duration of each phase is chosen at random
     /// from this range.
     pub flap: Option<SpanRange>,
-}
-
-/// A key of the table `[[fault]]` that only some kinds of faults accept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "each is the key of that name in `Fault`")]
-pub enum Key {
-    Node,
-    Gateway,
-    Device,
-    Client,
-    From,
-    To,
-    Both,
-    After,
-    Aim,
-    Lasts,
-    By,
-    Backwards,
-    Ppm,
-    Share,
-    Delay,
-    Latency,
-    Loss,
-    Duplicate,
-    Corrupt,
-    Bandwidth,
-    Mtu,
-    PerS,
-    Write,
-    Count,
-    Older,
-    Factor,
-    MemoryLost,
-    Frozen,
-    Shape,
-    Side,
-    Hears,
-    Reach,
-    Flap,
-}
-
-impl Key {
-    /// Returns the name of the key in a scenario file.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Node => "node",
-            Self::Gateway => "gateway",
-            Self::Device => "device",
-            Self::Client => "client",
-            Self::From => "from",
-            Self::To => "to",
-            Self::Both => "both",
-            Self::After => "after",
-            Self::Aim => "aim",
-            Self::Lasts => "lasts",
-            Self::By => "by",
-            Self::Backwards => "backwards",
-            Self::Ppm => "ppm",
-            Self::Share => "share",
-            Self::Delay => "delay",
-            Self::Latency => "latency",
-            Self::Loss => "loss",
-            Self::Duplicate => "duplicate",
-            Self::Corrupt => "corrupt",
-            Self::Bandwidth => "bandwidth",
-            Self::Mtu => "mtu",
-            Self::PerS => "per_s",
-            Self::Write => "write",
-            Self::Count => "count",
-            Self::Older => "older",
-            Self::Factor => "factor",
-            Self::MemoryLost => "memory_lost",
-            Self::Frozen => "frozen",
-            Self::Shape => "shape",
-            Self::Side => "side",
-            Self::Hears => "hears",
-            Self::Reach => "reach",
-            Self::Flap => "flap",
-        }
-    }
 }
 
 impl Fault {

@@ -36,6 +36,7 @@
 mod check;
 mod error;
 mod fault;
+mod fault_key;
 pub mod page;
 mod partition;
 mod tables;
@@ -48,7 +49,8 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 pub use error::ScenarioError;
-pub use fault::{Fault, FaultKind, Key, Promise, Reach, Shape};
+pub use fault::{Fault, FaultKind, Promise, Reach, Shape};
+pub use fault_key::Key;
 pub use tables::{
     Bounds, Callers, Clients, DeviceVersion, Devices, Disk, Expect, Gateways, Link, Network, Nodes,
     Workload,

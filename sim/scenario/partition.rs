@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use crate::error::quote;
-use crate::fault::{Fault, Key, Reach, Shape};
+use crate::fault::{Fault, Reach, Shape};
+use crate::fault_key::Key;
 
 impl Shape {
     /// Returns the name of the partition shape in a scenario file.

@@ -14,6 +14,7 @@
 mod cache;
 mod consensus;
 mod floor;
+mod health;
 mod log;
 pub mod machine;
 mod marks;
@@ -25,7 +26,8 @@ mod state_machine;
 mod transfer;
 mod voters;
 
-pub use consensus::{Consensus, ConsensusError, Health, Pending, ProposeError, Standing};
+pub use consensus::{Consensus, Pending};
+pub use health::{ConsensusError, Health, ProposeError, Standing};
 pub use log::{LogReader, LogStore};
 pub use machine::{Chunks, Machine, MachineError, Outcome};
 pub(crate) use serve::Composition;

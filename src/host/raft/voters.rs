@@ -6,7 +6,8 @@ use cluster::fitness::{self, Voter};
 use openraft_rt::AsyncRuntime;
 use sabotage::Bug;
 
-use super::consensus::{Consensus, Standing};
+use super::consensus::Consensus;
+use super::health::Standing;
 use super::machine::Machine;
 use super::serve::Composition;
 use super::settings::LOW_SPACE_BYTES;
