@@ -1,8 +1,9 @@
-//! Converts RFC 3339 texts to microseconds since the Unix epoch and back, in the proleptic
+//! Converts between RFC 3339 timestamps and microseconds since the Unix epoch, using the proleptic
 //! Gregorian calendar.
 //!
-//! The calendar repeats itself every 400 years. In the code, a period of 400 years is called an
-//! era. Each year of an era begins on 1 March, so that a leap day is the last day of its year.
+//! The Gregorian calendar repeats every 400 years. In the code, a period of 400 years is called an
+//! era. The calculations treat 1 March as the first day of the year, so that a leap day falls at
+//! the very end of a year.
 
 use core::fmt;
 
@@ -118,7 +119,7 @@ pub(crate) fn parse_rfc3339(text: &str) -> Result<i64, ParseTimeError> {
     let (micros, rest) = fraction(rest)?;
     let offset = offset_secs(rest)?;
     let days = days_from_civil(year, month, day);
-    // A leap second (`:60`) counts as the first second of the next minute.
+    // A leap second (`:60`) is treated as the first second of the next minute.
     if hour > 23 || minute > 59 || second > 60 || civil_from_days(days) != (year, month, day) {
         return Err(ParseTimeError);
     }

@@ -1,4 +1,4 @@
-//! GPS time, which DeviceTimeAns, class B beacons and the gateways' field `tmms` use.
+//! GPS time, as used by DeviceTimeAns, class B beacons and the gateway protocol's `tmms` field.
 
 use minicbor::{Decode, Encode};
 
@@ -6,7 +6,8 @@ use crate::{Duration, WallTime};
 
 /// The GPS epoch, 1980-01-06T00:00:00Z, in microseconds since the Unix epoch.
 const GPS_EPOCH_UNIX_MICROS: i64 = 315_964_800_000_000;
-/// The Unix time in seconds just after each leap second since 1980 (IERS bulletin C).
+/// The leap seconds since 1980 (IERS bulletin C). Each entry is the Unix time, in seconds, at which
+/// a leap second ended.
 const LEAP_SECONDS_UNIX: [i64; 18] = [
     362_793_600,
     394_329_600,
@@ -28,8 +29,8 @@ const LEAP_SECONDS_UNIX: [i64; 18] = [
     1_483_228_800,
 ];
 
-/// A GPS time in microseconds since 1980-01-06T00:00:00Z, leap seconds included. A GPS time before
-/// 1980-01-06 cannot be expressed.
+/// A GPS time, in microseconds since 1980-01-06T00:00:00Z. Unlike Unix time, GPS time keeps
+/// counting during leap seconds. A GPS time before 1980-01-06 cannot be expressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct GpsTime {

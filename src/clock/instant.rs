@@ -1,14 +1,13 @@
-//! Times on the monotonic clock of a node. The monotonic clock of a node starts again when the node
-//! restarts.
+//! Defines `Instant`, a reading of a node's monotonic clock. The monotonic clock of a node starts
+//! again when the node restarts.
 
 use core::fmt;
 use core::ops::{Add, Sub};
 
 use crate::Duration;
 
-/// A time on a node's monotonic clock, in microseconds since an arbitrary origin. A time on the
-/// monotonic clock is never before the origin. The origin of the monotonic clock changes when the
-/// node restarts.
+/// A time on a node's monotonic clock, in microseconds since an arbitrary origin. An `Instant`
+/// cannot be negative. The origin of the monotonic clock changes when the node restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant {
     micros: u64,

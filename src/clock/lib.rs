@@ -1,13 +1,14 @@
-//! Types for instants, wall time, GPS time and durations. The crates below `host` cannot read the
-//! machine's clocks. The caller passes the time to the node, so a simulator can control it.
+//! Types for instants, wall time, GPS time and durations. The crates in the layers beneath the
+//! `host` crate never read the system clocks. The node logic receives the current time as an
+//! argument, so the simulator can control time.
 //!
-//! * [`Instant`] is a time on a node's monotonic clock. An instant is valid only on one node, and
-//!   only until that node restarts. An instant must therefore never be stored or sent to another
-//!   node.
-//! * [`WallTime`] is UTC, for times that people read and for the field `expiresAt`. Wall time can
+//! * [`Instant`] is a time on a node's monotonic clock. An `Instant` is meaningful only on the node
+//!   that created it, and only until that node restarts. Never store an `Instant` or send it to
+//!   another node.
+//! * [`WallTime`] is a time in UTC, used for display and for the field `expiresAt`. Wall time can
 //!   jump forwards and backwards.
-//! * [`GpsTime`] counts all seconds since 1980-01-06, leap seconds included, as devices and beacons
-//!   do.
+//! * [`GpsTime`] counts every second since 1980-01-06, including leap seconds. Devices and beacons
+//!   use this time scale.
 //! * [`Duration`] is the duration type of the standard library.
 
 mod calendar;
@@ -22,12 +23,12 @@ pub use gps::GpsTime;
 pub use instant::Instant;
 pub use wall::WallTime;
 
-/// The time on the two clocks of a node, monotonic and UTC. The program reads both clocks of a node
-/// once for each input that the node handles.
+/// The current time according to a node's monotonic clock and its wall clock. The I/O layer reads
+/// both clocks once for each input that it passes to the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Time on the monotonic clock, for deadlines.
+    /// Monotonic time, used for deadlines.
     pub instant: Instant,
-    /// Time in UTC, for people.
+    /// Wall-clock time in UTC, used for timestamps that people read.
     pub wall: WallTime,
 }

@@ -1,4 +1,4 @@
-//! Times in UTC, for texts that people read and for the field `expiresAt`.
+//! Wall-clock time in UTC, used for display and for the `expiresAt` field.
 
 use core::fmt;
 use core::str::FromStr;
@@ -9,8 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use crate::calendar::{self, ParseTimeError};
 use crate::{Duration, GpsTime};
 
-/// A UTC time in microseconds since 1970-01-01T00:00:00Z, without leap seconds. The microseconds
-/// are negative for times before 1970.
+/// A UTC time in microseconds since 1970-01-01T00:00:00Z, without leap seconds. A time before 1970
+/// is stored as a negative number.
 ///
 /// The text form is RFC 3339 in UTC (`2026-11-20T17:52:06Z`). If the time is not a whole second,
 /// the seconds have three or six decimals.

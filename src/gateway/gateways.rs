@@ -2,10 +2,9 @@
 //! protocol, called a dialect.
 //!
 //! Call [`Gateways::handle_datagram`] for each datagram, [`Gateways::send`] for each downlink, and
-//! [`Gateways::handle_timeout`] when [`Gateways::poll_timeout`] is due. After each call, take all
-//! outputs from [`Gateways::poll_output`]. Several listeners can receive messages from the same
-//! gateway. A gateway's downlinks are sent over the listener that received the gateway's latest
-//! PULL_DATA.
+//! [`Gateways::handle_timeout`] when [`Gateways::poll_timeout`] is due. After each of these calls,
+//! drain [`Gateways::poll_output`]. Several listeners can receive messages from the same gateway. A
+//! gateway's downlinks are sent over the listener that received the gateway's latest PULL_DATA.
 
 use std::net::SocketAddr;
 
@@ -15,14 +14,15 @@ use lorawan::{Downlink, GatewayEui};
 use crate::semtech::{self, SeenGateway, Server, Tally};
 use crate::values::{Acknowledging, GatewaySettings, KnownGateway, Output, SendError};
 
-/// One listener of a node. Each dialect has its own variant.
+/// One of the listeners on which a node receives gateway traffic. Each gateway protocol has its own
+/// variant.
 #[derive(Debug)]
 enum Listener {
     Semtech(Server),
 }
 
-/// The listeners of one node. The listeners are numbered from 0 in the order in which they were
-/// added.
+/// All of one node's listeners for gateway traffic. The listeners are numbered from 0 in the order
+/// in which they were added.
 #[derive(Debug, Default)]
 pub struct Gateways {
     listeners: Vec<Listener>,
@@ -31,16 +31,17 @@ pub struct Gateways {
 impl Gateways {
     /// Adds a listener for Semtech's UDP protocol.
     ///
-    /// * `seed`: the token of the listener's first downlink, which must be random at each start of
-    ///   the node.
+    /// * `seed`: the initial value for the 16-bit tokens in PULL_RESP datagrams. The caller must
+    ///   choose a new random value each time the node boots.
     pub fn add_semtech(&mut self, seed: u16) {
         self.listeners.push(Listener::Semtech(Server::new(seed)));
     }
 
-    /// Sets which datagrams from gateways the listeners acknowledge. A node sends no
-    /// acknowledgements while it starts or forms its cluster. Before a stop, the node first
-    /// acknowledges only PUSH_DATA, and then no datagrams. A listener handles every datagram, even
-    /// if it sends no acknowledgements.
+    /// Turns the acknowledgement of gateway datagrams on or off, for all listeners. A node does not
+    /// acknowledge gateway datagrams while it is starting up or forming its cluster. During
+    /// shutdown, the node first stops acknowledging PULL_DATA, and later stops acknowledging
+    /// PUSH_DATA too. A listener processes every datagram, even when acknowledgements are turned
+    /// off.
     pub fn set_acknowledging(&mut self, acknowledging: Acknowledging) {
         for Listener::Semtech(server) in &mut self.listeners {
             server.set_acknowledging(acknowledging);
@@ -49,8 +50,8 @@ impl Gateways {
 
     /// Handles a datagram that a listener has received.
     ///
-    /// * `is_registered`: returns whether a gateway is registered. The function is called at most
-    ///   once.
+    /// * `is_registered`: a callback that returns whether a gateway is registered. The callback is
+    ///   invoked at most once.
     pub fn handle_datagram(
         &mut self,
         now: Instant,
@@ -65,7 +66,7 @@ impl Gateways {
     }
 
     /// Handles a gateway's TX_ACK that another node has received and forwarded to this node. The
-    /// TX_ACK is ignored if no listener of this node waits for it.
+    /// TX_ACK is ignored if none of this node's listeners is waiting for it.
     pub fn handle_stray_tx_ack(&mut self, now: Instant, datagram: &[u8]) {
         for Listener::Semtech(server) in &mut self.listeners {
             if server.handle_stray_tx_ack(now, datagram) {
@@ -76,9 +77,9 @@ impl Gateways {
 
     /// Sends a downlink over the listener that received the gateway's latest PULL_DATA.
     ///
-    /// * Returns the datagram for the gateway. A later output of [`Self::poll_output`] reports
-    ///   whether the gateway has accepted the downlink.
-    /// * Errors: why the downlink cannot be sent. If this function returns an error,
+    /// * Returns the datagram to send to the gateway. A later output of [`Self::poll_output`]
+    ///   reports whether the gateway has accepted the downlink.
+    /// * Errors: the reason why the downlink cannot be sent. If this function returns an error,
     ///   [`Self::poll_output`] reports nothing about the downlink.
     pub fn send(
         &mut self,
@@ -102,7 +103,8 @@ impl Gateways {
         })
     }
 
-    /// When to call [`Self::handle_timeout`] next, and the name of that deadline.
+    /// Returns the time at which [`Self::handle_timeout`] must be called next, and a label that
+    /// says why.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let listeners = self.listeners.iter();
         listeners.filter_map(|Listener::Semtech(server)| server.poll_timeout()).min()
@@ -115,13 +117,13 @@ impl Gateways {
         }
     }
 
-    /// Returns the stored data about a gateway, from the listener that received the gateway's
-    /// latest PULL_DATA.
+    /// Returns what this node knows about a gateway. If several listeners know the gateway, the
+    /// listener with the latest PULL_DATA provides the data.
     pub fn known(&self, gateway: GatewayEui) -> Option<KnownGateway> {
         self.freshest(gateway).map(|(_, known)| known)
     }
 
-    /// The registered gateways that have sent anything to a listener since the start.
+    /// Returns the registered gateways that have sent at least one datagram since this node booted.
     pub fn registered(&self) -> impl Iterator<Item = (GatewayEui, KnownGateway)> {
         let seen = self.listeners.iter().flat_map(|Listener::Semtech(server)| server.registered());
         seen.map(|(gateway, seen)| (gateway, known_of(seen)))
@@ -134,8 +136,8 @@ impl Gateways {
         seen.map(|(gateway, seen)| (gateway, known_of(seen)))
     }
 
-    /// The number of received datagrams for each outcome. Each datagram is counted for one outcome
-    /// only.
+    /// Returns the number of received datagrams, broken down by how they were handled. Each
+    /// datagram is counted in exactly one category.
     pub fn tally(&self) -> [(&'static str, u64); 5] {
         let mut sums = [0; 5];
         for Listener::Semtech(server) in &self.listeners {
@@ -154,7 +156,8 @@ impl Gateways {
     }
 
     /// Finds the listener that received a gateway's latest PULL_DATA. If the gateway has never sent
-    /// a PULL_DATA, finds the listener that received the gateway's latest datagram.
+    /// a PULL_DATA, the function returns the listener that most recently received any datagram from
+    /// the gateway.
     fn freshest(&self, gateway: GatewayEui) -> Option<(u8, KnownGateway)> {
         let listeners = self.listeners.iter().zip(0..);
         let known = listeners.filter_map(|(Listener::Semtech(server), number)| {
@@ -174,7 +177,7 @@ fn known_of(seen: &SeenGateway) -> KnownGateway {
     }
 }
 
-/// Converts an output of a listener for packet forwarders to the type that all dialects share.
+/// Converts an output of a Semtech UDP listener to the protocol-independent `Output` type.
 fn output_of(listener: u8, output: semtech::Output) -> Output {
     use semtech::Output as Semtech;
     match output {
@@ -254,7 +257,8 @@ mod tests {
         pull(&mut gateways, 4, 1, 11);
         assert_eq!(send(&mut gateways, 5), Ok((1, address(11))));
         assert_eq!(gateways.known(GATEWAY).unwrap().path_at, Some(Instant::from_secs(4)));
-        // A PUSH_DATA to another listener does not change the address for downlinks.
+        // Downlinks keep using the listener that received the latest PULL_DATA, even after a
+        // PUSH_DATA arrives on a different listener.
         let push = semtech::PushData::default();
         let push = push.encode(Head { version: Version::V2, token: 2, gateway: GATEWAY });
         gateways.handle_datagram(Instant::from_secs(6), 2, address(12), &push, |_| true);

@@ -1,11 +1,12 @@
-//! Translates between the protocols of gateways, called dialects, and the values
-//! [`lorawan::Uplink`], [`lorawan::Downlink`] and [`lorawan::TxAck`].
+//! Translates gateway protocols to and from the protocol-independent types [`lorawan::Uplink`],
+//! [`lorawan::Downlink`] and [`lorawan::TxAck`].
 //!
-//! [`Gateways`] owns all listeners of a node. Each listener speaks one dialect, and all of them
-//! return the same type, [`Output`]. Each dialect has a module of its own: [`semtech`] is the UDP
-//! protocol of packet forwarders. For another dialect, such as Basics Station, add a module and a
-//! variant in `gateways.rs`. This crate opens no socket and reads no clock: its callers pass
-//! datagrams and times as arguments.
+//! [`Gateways`] owns all listeners of a node. Each listener speaks one gateway protocol, but every
+//! listener produces the same [`Output`] type. Each protocol has its own module. The [`semtech`]
+//! module implements the UDP protocol of Semtech's packet forwarder. To support another protocol,
+//! such as Basics Station, add a module for it and a variant to the `Listener` enum in
+//! `gateways.rs`. This crate opens no socket and reads no clock: its callers pass datagrams and
+//! times as arguments.
 
 pub mod semtech;
 

@@ -1,17 +1,20 @@
-//! The UDP protocol of Semtech's packet forwarder, versions 1 and 2 (PROTOCOL.TXT of
-//! packet_forwarder 4.0.1), in both directions.
+//! Implements both sides of the Semtech packet forwarder's UDP protocol, versions 1 and 2
+//! (PROTOCOL.TXT of packet_forwarder 4.0.1).
 //!
-//! * Decoder: [`parse_upward`] reads the datagrams of a packet forwarder ([`PushData`], PULL_DATA,
-//!   [`TxReply`]). Encoder: [`encode_ack`] and [`Txpk::encode`] write the datagrams of a server.
-//!   Only tests and the simulated forwarder in the crate `radio` use [`PushData::encode`],
-//!   [`encode_pull_data`], [`TxReply::encode`] and [`parse_downward`].
-//! * State machine: [`Server`] is one UDP listener without its socket. The server acknowledges
-//!   datagrams, and remembers the source address of each gateway's PULL_DATA. The server also gives
-//!   each downlink a token, and reports the outcome of each downlink.
+//! * Decoder: [`parse_upward`] parses the PUSH_DATA ([`PushData`]), PULL_DATA and TX_ACK
+//!   ([`TxReply`]) datagrams that a packet forwarder sends. Encoder: [`encode_ack`] and
+//!   [`Txpk::encode`] build the datagrams that the server sends. The gateway's side of the protocol
+//!   consists of [`PushData::encode`], [`encode_pull_data`], [`TxReply::encode`] and
+//!   [`parse_downward`]. These functions are used only in tests and in the simulated forwarder
+//!   (crate `radio`).
+//! * State machine: [`Server`] implements the protocol logic of one UDP listener, and leaves all
+//!   socket I/O to the caller. The server acknowledges datagrams, and remembers the source address
+//!   of each gateway's PULL_DATA. The server also assigns a token to each downlink, and reports
+//!   each downlink's outcome.
 //!
-//! Each reason to refuse a datagram or a part of it has a variant of [`DatagramError`],
-//! [`RxpkError`] or [`Refusal`]. The method `reason()` of each error returns its label in the
-//! metrics.
+//! Every reason for rejecting all or part of a datagram is a variant of [`DatagramError`],
+//! [`RxpkError`] or [`Refusal`]. Each error's `reason()` method returns the label used for that
+//! error in metrics.
 
 pub use crate::semtech_flight::{ACK_TIMEOUT, IN_FLIGHT_MAX, IN_FLIGHT_PER_GATEWAY_MAX};
 pub use crate::semtech_head::{

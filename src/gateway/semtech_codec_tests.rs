@@ -1,4 +1,5 @@
-//! Tests of decoder and encoder, with datagrams of real packet forwarders and with malformed ones.
+//! Tests the Semtech UDP decoder and encoder, using datagrams from real packet forwarders as well
+//! as malformed datagrams.
 
 mod tx_ack;
 
@@ -41,14 +42,16 @@ fn push(json: &str) -> Result<PushData, DatagramError> {
     }
 }
 
-/// Replaces `from` by `to` in the sample `rxpk`, and decodes the result.
+/// Decodes the sample `rxpk` after a text substitution: `from` is the text to replace, and `to` is
+/// the replacement.
 fn rxpk_with(from: &str, to: &str) -> Result<Rxpk, RxpkError> {
     assert!(RXPK.contains(from), "{from} is in the sample");
     one(&RXPK.replace(from, to))
 }
 
 fn one(rxpk: &str) -> Result<Rxpk, RxpkError> {
-    // A valid frame follows the tested one in the datagram, and must always be decoded.
+    // The datagram contains the frame under test followed by a valid frame. An error in the first
+    // frame must never prevent the second frame from being decoded.
     let mut push = push(&format!(r#"{{"rxpk":[{rxpk},{RXPK}]}}"#)).unwrap();
     let last = push.rxpks.pop().unwrap();
     assert_eq!(last.tmst, Some(3_512_348_611));
@@ -80,7 +83,7 @@ fn a_frame_as_the_reference_forwarder_writes_it() {
         crc: CrcStatus::Ok,
     };
     assert_eq!(rxpk, expected);
-    // Encoding the decoded frame again gives the original text.
+    // Encoding the decoded `rxpk` must reproduce the original JSON.
     let written = PushData { rxpks: vec![expected], ..PushData::default() }.encode(head());
     assert_eq!(written, datagram(0x00, format!(r#"{{"rxpk":[{RXPK}]}}"#).as_bytes()));
 }
@@ -169,8 +172,9 @@ fn a_figure_that_is_missing_costs_the_figure_alone() {
     }
 }
 
-/// Each row of the table contains a part of the sample `rxpk`, a text that replaces this part, and
-/// the expected frame. The replacements are values that real forwarders have sent.
+/// Each table row lists a substring of the sample `rxpk`, the text to substitute for that
+/// substring, and the expected decoded frame. The unusual field values in the table are values that
+/// real packet forwarders have sent.
 #[test]
 fn an_odd_side_field_costs_itself_alone() {
     let same = one(RXPK).unwrap();
@@ -311,8 +315,8 @@ fn hostile_bodies_are_refused_whole() {
         assert!(error.to_string().len() < 300, "{shown}");
     }
     assert_eq!(push(&nested(15)).unwrap_err(), DatagramError::Empty);
-    // Brackets inside a JSON string do not count as nesting, and an escaped quote does not end the
-    // string.
+    // Brackets inside a JSON string do not increase the nesting depth, and an escaped quote does
+    // not terminate the string.
     let text = format!(r#"{{"stat":{{}},"x":"\"{}"}}"#, "[".repeat(100));
     assert_eq!(push(&text).unwrap().stat, Some(Stat::default()));
     assert_eq!(push("{\"rxpk\":[]}\0").unwrap(), PushData::default());
@@ -548,8 +552,8 @@ proptest! {
         let _ = parse_downward(&bytes);
     }
 
-    /// A valid datagram with a few changed bytes gets further into the parsers than random bytes
-    /// do.
+    /// Mutating a few bytes of a valid datagram exercises deeper parser code than purely random
+    /// input does.
     #[test]
     fn a_damaged_datagram_does_not_bring_the_parsers_down(
         changes in proptest::collection::vec((12_usize..200, any::<u8>()), 1..6),

@@ -1,10 +1,11 @@
 //! Reads the fields of a JSON object from a packet forwarder, even if the fields do not follow the
 //! protocol.
 //!
-//! A field that cannot be decoded is `None`, and all other fields are still decoded. Real gateways
-//! have sent numbers as text (things4u/ESP-1ch-Gateway, `src/_txRx.ino`), and counters of more than
-//! 32 bits (issue 33 of chirpstack/chirpstack-gateway-bridge). Some gateways have sent a date
-//! instead of a counter, or text without quotes.
+//! A field that cannot be decoded is `None`, and all other fields are still decoded. Some real
+//! gateways have sent numbers as JSON strings (things4u/ESP-1ch-Gateway, `src/_txRx.ino`). Some
+//! gateways have sent `tmst` timestamps wider than 32 bits (issue 33 of
+//! chirpstack/chirpstack-gateway-bridge). Some gateways have sent a date in a counter field, and
+//! some have left out the quotes around strings.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -44,8 +45,8 @@ impl<'a> Fields<'a> {
         matches!(self.0.get(name), Some(None))
     }
 
-    /// Returns a field as text. A number is returned as the gateway has written it. An array or an
-    /// object has no text, so the result is `None`.
+    /// Returns a field as text. For a JSON number, the result is the number's exact text from the
+    /// datagram. Returns `None` if the field is a JSON array or object.
     pub(crate) fn text(&self, name: &str) -> Option<Cow<'a, str>> {
         let json = self.json(name)?;
         match json.as_bytes().first() {
@@ -71,15 +72,15 @@ impl<'a> Fields<'a> {
         T::try_from(value).ok()
     }
 
-    /// Returns the lower 32 bits of a field that is a whole number. Some gateways have a wider
-    /// counter, or write the counter as a signed number.
+    /// Reads an integer field, and returns its lower 32 bits. Some gateways use a counter of more
+    /// than 32 bits, or write the counter as a signed number.
     pub(crate) fn counter(&self, name: &str) -> Option<u32> {
         let value: i128 = self.whole(name)?;
         u32::try_from(value & i128::from(u32::MAX)).ok()
     }
 
-    /// Returns the elements of a field that is an array. A single object counts as an array with
-    /// one element.
+    /// Returns the elements of a field that is an array. If the field holds a single JSON object,
+    /// it is treated as an array with one element.
     ///
     /// * Errors: the field is neither an array nor an object.
     pub(crate) fn list(&self, name: &str) -> serde_json::Result<Vec<&'a RawValue>> {
@@ -123,7 +124,8 @@ impl<'de> Visitor<'de> for ObjectVisitor {
 #[derive(serde::Deserialize)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// Returns the body of a gateway's datagram as text, repaired so that it can be decoded as JSON.
+/// Converts the body of a gateway's datagram to a string, and fixes common mistakes that would make
+/// JSON parsing fail.
 ///
 /// The text ends at the first zero byte, because some forwarders also send the terminator of a C
 /// string. The function replaces bytes that are not valid UTF-8. The function also puts quotes
@@ -144,8 +146,8 @@ pub(crate) fn heard_text(body: &[u8]) -> Result<Cow<'_, str>, DatagramError> {
     Ok(if is_json { text } else { Cow::Owned(quote_bare_words(&text)) })
 }
 
-/// Puts quotes around words that are invalid in JSON, such as `nan`, `NONE` and `+5`. Words inside
-/// strings stay as they are.
+/// Puts quotes around words that are invalid in JSON, such as `nan`, `NONE` and `+5`. The contents
+/// of JSON strings are left unchanged.
 fn quote_bare_words(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 16);
     let (mut word, mut in_string, mut escaped) = (String::new(), false, false);

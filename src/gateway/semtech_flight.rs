@@ -1,8 +1,8 @@
-//! Stores the token of each downlink in flight. A downlink is in flight until its gateway answers,
-//! or until its deadline.
+//! Tracks the PULL_RESP token of each in-flight downlink. A downlink is in flight until the gateway
+//! responds with a TX_ACK or the downlink's timeout expires.
 //!
-//! Two downlinks in flight on one gateway never have the same token. The number of downlinks in
-//! flight is limited.
+//! No two in-flight downlinks for the same gateway share a token. The number of downlinks in flight
+//! is limited.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,18 +11,18 @@ use lorawan::GatewayEui;
 
 use crate::semtech_txpk::Txpk;
 
-/// How long the server waits for the TX_ACK to a PULL_RESP.
+/// How long the server waits for a TX_ACK after sending a PULL_RESP.
 ///
 /// lora_pkt_fwd sends the TX_ACK as soon as it has queued the frame, and transmits the frame later.
 /// One second is enough for the TX_ACK even over a satellite link.
 pub const ACK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum number of downlinks on one gateway that wait for a TX_ACK. lora_pkt_fwd also queues at
-/// most 32 frames.
+/// Maximum number of downlinks awaiting a TX_ACK, per gateway. The packet forwarder lora_pkt_fwd
+/// also queues at most 32 frames.
 pub const IN_FLIGHT_PER_GATEWAY_MAX: usize = 32;
-/// Maximum number of downlinks on all gateways that wait for a TX_ACK.
+/// Maximum number of downlinks awaiting a TX_ACK, summed over all gateways.
 pub const IN_FLIGHT_MAX: usize = 16_384;
 
-/// One PULL_RESP that its gateway has not answered yet.
+/// A PULL_RESP that the gateway has not acknowledged yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Flight {
     pub(crate) downlink_id: u32,
@@ -30,7 +30,7 @@ pub(crate) struct Flight {
     deadline: Instant,
 }
 
-/// All downlinks that wait for a TX_ACK.
+/// All downlinks that are awaiting a TX_ACK.
 #[derive(Debug)]
 pub(crate) struct Flights {
     by_token: BTreeMap<(GatewayEui, u16), Flight>,
@@ -39,8 +39,9 @@ pub(crate) struct Flights {
 }
 
 impl Flights {
-    /// * `first_token`: token of the first downlink. The first token is random, so that a TX_ACK
-    ///   from before a restart does not match a new downlink.
+    /// * `first_token`: token of the first downlink. The caller picks the first PULL_RESP token at
+    ///   random. Because the first token is random, a late TX_ACK from before a restart is unlikely
+    ///   to match the token of a new downlink.
     pub(crate) fn new(first_token: u16) -> Self {
         Self { by_token: BTreeMap::new(), deadlines: BTreeSet::new(), next_token: first_token }
     }
@@ -59,8 +60,8 @@ impl Flights {
         if own >= IN_FLIGHT_PER_GATEWAY_MAX || self.by_token.len() >= IN_FLIGHT_MAX {
             return None;
         }
-        // A gateway has far more tokens than downlinks in flight, so this loop soon finds a free
-        // token.
+        // There are far more possible tokens than in-flight downlinks per gateway, so this loop
+        // quickly finds an unused token.
         while self.by_token.contains_key(&(gateway, self.next_token)) {
             self.next_token = self.next_token.wrapping_add(1);
         }
@@ -72,7 +73,7 @@ impl Flights {
         Some(token)
     }
 
-    /// Removes the downlink to which a TX_ACK belongs.
+    /// Removes and returns the in-flight downlink that matches a TX_ACK's gateway and token.
     pub(crate) fn land(&mut self, gateway: GatewayEui, token: u16) -> Option<Flight> {
         let flight = self.by_token.remove(&(gateway, token))?;
         self.deadlines.remove(&(flight.deadline, gateway, token));
@@ -80,7 +81,7 @@ impl Flights {
         Some(flight)
     }
 
-    /// Removes one downlink whose gateway has not answered before the deadline.
+    /// Removes and returns one downlink whose TX_ACK did not arrive before the deadline.
     pub(crate) fn expire(&mut self, now: Instant) -> Option<(GatewayEui, Flight)> {
         let (deadline, gateway, token) = *self.deadlines.first()?;
         if deadline > now {

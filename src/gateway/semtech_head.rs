@@ -17,8 +17,8 @@ pub const DATAGRAM_LEN_MAX: usize = 65_507;
 const UPWARD_HEAD_LEN: usize = 12;
 /// Length of the header in a server's datagram, in bytes.
 const DOWNWARD_HEAD_LEN: usize = 4;
-/// Maximum nesting depth of brackets in the JSON text. The JSON of real forwarders is nested five
-/// deep, because of `rsig` in `rxpk`.
+/// Maximum nesting depth of brackets in the JSON text. Real packet forwarders nest their JSON at
+/// most five levels deep, in the per-antenna `rsig` entries of an `rxpk`.
 pub(crate) const NESTING_MAX: u32 = 16;
 
 const PUSH_DATA: u8 = 0x00;
@@ -28,7 +28,7 @@ const PULL_RESP: u8 = 0x03;
 const PULL_ACK: u8 = 0x04;
 const TX_ACK: u8 = 0x05;
 
-/// Why a whole datagram is refused.
+/// An error that causes the entire datagram to be rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DatagramError {
     /// The datagram is shorter than its header.
@@ -46,7 +46,7 @@ pub enum DatagramError {
     /// The version is neither 1 nor 2.
     #[error("unknown protocol version {0}")]
     Version(u8),
-    /// The type of the datagram is unknown, or wrong for its sender.
+    /// The datagram type is unknown, or is only valid in the opposite direction.
     #[error("unexpected type {0:#04x}")]
     Kind(u8),
     /// The gateway EUI consists only of 0x00 bytes or only of 0xff bytes, so it is invalid.
@@ -106,7 +106,7 @@ pub enum Version {
 }
 
 impl Version {
-    /// The version as byte 0 of a datagram.
+    /// Returns the byte that represents this version at the start of a datagram.
     pub const fn to_byte(self) -> u8 {
         match self {
             Self::V1 => 1,
@@ -128,14 +128,14 @@ impl Version {
 pub struct Head {
     /// The protocol version, which the acknowledgement must repeat.
     pub version: Version,
-    /// The token, bytes 1 and 2, high byte first. The acknowledgement must repeat this token, which
-    /// has no other meaning.
+    /// The token, stored big-endian in bytes 1 and 2 of the datagram. The acknowledgement must
+    /// repeat this token, which has no other meaning.
     pub token: u16,
     /// The gateway EUI, never all 0x00 and never all 0xff.
     pub gateway: GatewayEui,
 }
 
-/// Which type of datagram a gateway sent.
+/// The type of a datagram sent by a gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UpwardKind {
     PushData,
@@ -158,12 +158,12 @@ pub enum Upward {
 /// A datagram from a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Downward {
-    /// Acknowledges the PUSH_DATA with this token.
+    /// PUSH_ACK: acknowledges a PUSH_DATA.
     PushAck {
         /// The token from the PUSH_DATA.
         token: u16,
     },
-    /// Acknowledges the PULL_DATA with this token.
+    /// PULL_ACK: acknowledges a PULL_DATA.
     PullAck {
         /// The token from the PULL_DATA.
         token: u16,
@@ -212,8 +212,9 @@ pub(crate) fn split_upward(datagram: &[u8]) -> Result<(Head, UpwardKind, &[u8]),
 
 /// Decodes one datagram of a gateway.
 ///
-/// * Errors: why the whole datagram is unusable. If only some frames of a PUSH_DATA are invalid,
-///   [`PushData::refused`] contains the reasons, and the valid frames are kept.
+/// * Errors: the datagram is malformed, so no part of it can be used. If only some frames of a
+///   PUSH_DATA are invalid, [`PushData::refused`] contains the reasons, and the valid frames are
+///   kept.
 pub fn parse_upward(datagram: &[u8]) -> Result<Upward, DatagramError> {
     let (head, kind, body) = split_upward(datagram)?;
     Ok(match kind {
@@ -223,7 +224,7 @@ pub fn parse_upward(datagram: &[u8]) -> Result<Upward, DatagramError> {
     })
 }
 
-/// Decodes one datagram of a server, as a packet forwarder does.
+/// Decodes a datagram sent by the server, as a packet forwarder would.
 pub fn parse_downward(datagram: &[u8]) -> Result<Downward, DatagramError> {
     let len = datagram.len();
     if len > DATAGRAM_LEN_MAX {
@@ -281,7 +282,8 @@ fn upward_head(head: Head, kind: u8) -> Vec<u8> {
     bytes
 }
 
-/// Returns the body of a server's datagram as text that the JSON parser can decode safely.
+/// Converts the body of a datagram from the server to a string. Rejects invalid UTF-8, a byte order
+/// mark, and JSON that is nested too deeply.
 pub(crate) fn json_text(body: &[u8]) -> Result<&str, DatagramError> {
     let text = core::str::from_utf8(body).map_err(|_| DatagramError::Utf8)?;
     if text.starts_with('\u{FEFF}') {
@@ -312,8 +314,8 @@ pub(crate) fn nesting(text: &str) -> u32 {
     deepest
 }
 
-/// Decodes a JSON object. Without this function, Serde would also accept a JSON array that contains
-/// the field values in order.
+/// Decodes a JSON object. This function explicitly rejects JSON arrays, because Serde would
+/// otherwise deserialize a struct from an array of its field values.
 pub(crate) fn from_object<'a, T: serde::Deserialize<'a>>(text: &'a str) -> serde_json::Result<T> {
     let first = text.trim_start_matches([' ', '\t', '\r', '\n']);
     if first.starts_with('[') {
@@ -322,14 +324,15 @@ pub(crate) fn from_object<'a, T: serde::Deserialize<'a>>(text: &'a str) -> serde
     serde_json::from_str(text)
 }
 
-/// Converts an error of serde_json: to [`DatagramError::Json`] for bad syntax, to
-/// [`DatagramError::Shape`] for wrong fields.
+/// Converts a `serde_json` error. A syntax error becomes [`DatagramError::Json`], and an error
+/// about wrong fields becomes [`DatagramError::Shape`].
 pub(crate) fn json_error(error: &serde_json::Error) -> DatagramError {
     let text = short(error);
     if error.is_data() { DatagramError::Shape(text) } else { DatagramError::Json(text) }
 }
 
-/// Returns the text of an error. A long text is cut, because it can quote data from the sender.
+/// Returns the text of an error. The message is truncated, because it can quote arbitrarily long
+/// input from the sender.
 pub(crate) fn short(error: &serde_json::Error) -> String {
     const TEXT_LEN_MAX: usize = 120;
     error.to_string().chars().take(TEXT_LEN_MAX).collect()

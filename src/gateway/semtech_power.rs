@@ -1,20 +1,24 @@
-//! Learns from a gateway's TX_ACK messages which transmit powers its radio supports.
+//! Uses a gateway's TX_ACK messages to work out the transmit power levels that its radio supports.
 //!
 //! A packet forwarder has a table of transmit powers, and the protocol offers no way to read this
-//! table. If a requested power is not in the table, a forwarder for SX1301 refuses the frame with
-//! TX_POWER (Lora-net/packet_forwarder, lora_pkt_fwd.c). A forwarder for SX1302 sends the frame
-//! with the next lower power of its table, and adds a warning to its TX_ACK (Lora-net/sx1302_hal,
-//! packet_forwarder/src/lora_pkt_fwd.c). The tables of transmit powers end at 20 or 27 dBm, and
-//! have gaps.
+//! table. If the requested power is not in the table, an SX1301 packet forwarder rejects the frame
+//! with TX_POWER (Lora-net/packet_forwarder, lora_pkt_fwd.c). An SX1302 packet forwarder instead
+//! falls back to the closest lower power in its table, and adds a warning to its TX_ACK
+//! (Lora-net/sx1302_hal, packet_forwarder/src/lora_pkt_fwd.c). A gateway's transmit power table
+//! goes up to 20 or 27 dBm, and does not include every value.
 
 use std::collections::BTreeSet;
 
-/// The transmit powers in Semtech's tables, in dBm (`global_conf.json` of packet_forwarder). The
-/// server first requests powers that are in Semtech's tables. Each refusal costs a round trip to
-/// the gateway, and little time is left before the receive window.
+/// The transmit powers in Semtech's tables, in dBm (`global_conf.json` of packet_forwarder). Most
+/// gateways are likely to support Semtech's default transmit powers. When a gateway rejects a
+/// transmit power, the server therefore retries with the lower powers in this table, from highest
+/// to lowest. The server tries a power outside this table only if the gateway has accepted it
+/// before, or if the table is exhausted. Each retry takes a round trip to the gateway, so only a
+/// few retries fit in before the device's receive window opens.
 const STOCK_DBM: [i8; 16] = [-6, -3, 0, 3, 6, 10, 11, 12, 13, 14, 16, 20, 23, 25, 26, 27];
 
-/// The transmit powers that one gateway has accepted or refused, in dBm at its antenna connector.
+/// The transmit power levels that one gateway has accepted or rejected, in dBm at its antenna
+/// connector.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Powers {
     accepted: BTreeSet<i8>,
@@ -22,31 +26,34 @@ pub(crate) struct Powers {
 }
 
 impl Powers {
-    /// Records that the gateway has accepted a frame with this power. The gateway may have sent the
-    /// frame with the next lower power of its table.
+    /// Records that the gateway accepted a downlink with the requested transmit power (`asked`).
+    /// The gateway might have transmitted at a lower power, because some gateways round the
+    /// requested power down to a supported level.
     pub(crate) fn accept(&mut self, asked: i8) {
         self.refused.remove(&asked);
         self.accepted.insert(asked);
     }
 
-    /// Records that the gateway has refused a frame because of this power.
+    /// Records that the gateway rejected the requested transmit power as unsupported.
     pub(crate) fn refuse(&mut self, asked: i8) {
         self.accepted.remove(&asked);
         self.refused.insert(asked);
     }
 
-    /// Returns the highest power up to `wanted` that the gateway has not refused. If the gateway
-    /// has refused every known power up to `wanted`, returns `wanted`.
+    /// Chooses the transmit power to request from the gateway. The function returns the desired
+    /// power, or a lower power if the gateway has previously rejected the desired one. If no lower
+    /// transmit power is left to try, the function falls back to the desired power, despite the
+    /// earlier rejection.
     pub(crate) fn choose(&self, wanted: i8) -> i8 {
         if self.refused.contains(&wanted) { self.highest(wanted).unwrap_or(wanted) } else { wanted }
     }
 
-    /// Returns the power for the next attempt after the gateway has refused `asked`, or `None` if
-    /// there is no lower power.
+    /// Returns a lower transmit power to retry with, or `None` if none is left to try. `asked` is
+    /// the power that the gateway has just rejected.
     ///
-    /// * `once`: whether the next attempt is the last one for which there is time. The last attempt
-    ///   uses a power that the gateway has accepted before, because any other power might be
-    ///   refused.
+    /// * `once`: `true` if there is time to retry the downlink only once. With only one retry left,
+    ///   the safest choice is a power below `asked` that has worked before, so the function prefers
+    ///   it.
     pub(crate) fn next(&self, asked: i8, once: bool) -> Option<i8> {
         let known = self.accepted.range(..asked).next_back().copied().filter(|_| once);
         known.or_else(|| self.highest(asked.checked_sub(1)?))
@@ -63,8 +70,8 @@ impl Powers {
 mod tests {
     use super::*;
 
-    /// Requests lower and lower powers from a simulated radio, until the radio accepts one. The
-    /// radio supports only the powers in `table`.
+    /// Requests successively lower transmit powers from a simulated radio until a request is
+    /// accepted. The radio supports only the powers in `table`.
     fn settle(powers: &mut Powers, table: &[i8], wanted: i8) -> Option<i8> {
         let mut asked = powers.choose(wanted);
         while !table.contains(&asked) {

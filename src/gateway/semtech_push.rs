@@ -7,8 +7,8 @@ use crate::semtech_stat::Stat;
 
 /// Maximum number of frames that are decoded from one datagram.
 ///
-/// lora_pkt_fwd sends at most 8 frames in a datagram. The forwarder for SX1302 sends up to 255
-/// frames.
+/// lora_pkt_fwd sends at most 8 frames in a datagram. The packet forwarder for the SX1302 sends up
+/// to 255 frames in one datagram.
 pub const RXPK_MAX: usize = 255;
 
 /// The contents of a PUSH_DATA.
@@ -18,11 +18,11 @@ pub struct PushData {
     pub rxpks: Vec<Rxpk>,
     /// The statistics, if the datagram contains any that can be decoded.
     pub stat: Option<Stat>,
-    /// Why each invalid frame was refused. All frames beyond [`RXPK_MAX`] together count as one
-    /// [`RxpkError::TooMany`].
+    /// One error for each rejected frame. If the datagram has more than [`RXPK_MAX`] frames, a
+    /// single [`RxpkError::TooMany`] is reported for all the excess frames.
     pub refused: Vec<RxpkError>,
-    /// Why the statistics were refused. The valid frames of a datagram are kept even if its
-    /// statistics are refused.
+    /// The error from decoding the gateway's statistics (the `stat` object), if any. An invalid
+    /// `stat` object does not affect the frames in the same datagram.
     pub stat_refused: Option<DatagramError>,
 }
 
@@ -56,7 +56,7 @@ impl PushData {
     }
 
     /// Encodes a complete PUSH_DATA, as a packet forwarder does. The fields `refused` and
-    /// `stat_refused` are ignored.
+    /// `stat_refused` are not encoded.
     pub fn encode(&self, head: Head) -> Vec<u8> {
         let mut json = String::from("{");
         if !self.rxpks.is_empty() {

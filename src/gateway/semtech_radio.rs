@@ -12,8 +12,8 @@ use std::borrow::Cow;
 
 /// Maximum length of a PHYPayload in bytes: the length field of a LoRa radio has eight bits.
 pub const PHY_PAYLOAD_LEN_MAX: usize = 255;
-/// Maximum length of a base64 text that is decoded, in characters. A payload that is slightly too
-/// long is still decoded, so that the error message can contain its length.
+/// Maximum length of a base64 text that is decoded, in characters. The limit has a small margin, so
+/// that a slightly oversized payload is decoded and the error can report its exact size.
 const PAYLOAD_TEXT_LEN_MAX: usize = (PHY_PAYLOAD_LEN_MAX / 3 + 1) * 4;
 
 /// Lowest and highest bit rate of FSK, in bits per second.
@@ -26,7 +26,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Why the base64 text of a payload is refused.
+/// The error for a payload whose base64 string is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PayloadFault {
     Base64,
@@ -55,7 +55,7 @@ pub(crate) fn decode_payload(text: &str, size: Option<u64>) -> Result<Bytes, Pay
 /// alphabets of base64, and ignores white space.
 ///
 /// The field `size` is ignored, because some forwarders write the length of the base64 text there.
-/// The frame's MIC shows whether the payload is correct.
+/// A truncated or corrupted payload is detected later, by the MIC check.
 pub(crate) fn heard_payload(text: &str) -> Result<Bytes, PayloadFault> {
     let standard = |letter| match letter {
         '-' => '+',
@@ -80,8 +80,8 @@ pub(crate) fn hertz(megahertz: f64) -> Option<u32> {
 }
 
 /// Converts the field `freq` of a received frame to hertz. The protocol demands megahertz, but
-/// home-made gateways also write kilohertz or hertz. The function recognises the unit by the size
-/// of the number.
+/// home-made gateways also write kilohertz or hertz. The function infers from the number's
+/// magnitude whether it is in MHz, kHz or Hz.
 pub(crate) fn heard_hertz(freq: f64) -> Option<u32> {
     [1.0, 1e-3, 1e-6].into_iter().find_map(|unit| hertz(freq * unit))
 }
@@ -136,8 +136,9 @@ pub(crate) fn parse_modulation(
 }
 
 /// Converts the fields `datr` and `codr` of a received frame to a modulation. The format of `datr`
-/// shows the kind of modulation. An unknown code rate of a LoRa frame counts as 4/5, which LoRaWAN
-/// uses. For LR-FHSS, the code rate is part of the data rate, so an unknown one is an error.
+/// shows the kind of modulation. If the code rate of a LoRa frame is unknown, the function assumes
+/// 4/5, the standard code rate in LoRaWAN. For LR-FHSS, an unknown code rate is an error, because
+/// the code rate is needed to determine the data rate.
 pub(crate) fn heard_modulation(datr: &str, codr: Option<&str>) -> Option<Modulation> {
     let datr: String = datr.chars().filter(|letter| !letter.is_whitespace()).collect();
     let datr = datr.to_ascii_uppercase();
@@ -177,8 +178,8 @@ fn parse_lora_datr(text: &str) -> Option<(u8, u32)> {
     (5..=12).contains(&spreading_factor).then_some((spreading_factor, bandwidth_hz))
 }
 
-/// Decodes an LR-FHSS `datr` like `M0CW137`. `M0` is the only variant of the modulation, and 137 is
-/// the channel width in kilohertz.
+/// Decodes an LR-FHSS `datr` like `M0CW137`. In `M0CW137`, `M0` is the modulation type, which is
+/// always the same, and `CW137` means a channel width of 137 kHz.
 fn parse_lr_fhss_datr(text: &str) -> Option<u32> {
     let kilohertz = digits(text.strip_prefix("M0CW")?)?;
     matches!(kilohertz, 137 | 336 | 1_523).then_some(kilohertz * 1_000)

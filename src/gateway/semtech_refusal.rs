@@ -1,10 +1,10 @@
-//! Why a gateway's datagram, or a part of it, was refused, and how an operator can correct the
-//! gateway.
+//! The reasons for rejecting all or part of a gateway's datagram, with advice for the operator on
+//! fixing the gateway.
 
 use crate::semtech_head::DatagramError;
 use crate::semtech_rxpk::RxpkError;
 
-/// Why a datagram or a part of it was refused.
+/// The reason for rejecting a datagram, or a part of a datagram.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The whole datagram was refused.
@@ -13,11 +13,11 @@ pub enum Refusal {
     /// One frame of the datagram was refused.
     #[error("frame: {0}")]
     Rxpk(#[from] RxpkError),
-    /// The statistics in the datagram were refused.
+    /// The gateway's statistics (the `stat` object) could not be decoded.
     #[error("stat: {0}")]
     Stat(DatagramError),
-    /// The listener did not expect the TX_ACK. The TX_ACK is late, repeated or forged, or another
-    /// node has sent the downlink.
+    /// The listener did not expect the TX_ACK. Either the TX_ACK is late, duplicated or forged, or
+    /// it acknowledges a downlink that a different node sent.
     #[error("unexpected TX_ACK with token {token:#06x}")]
     UnknownToken {
         /// The token of the TX_ACK.
@@ -32,8 +32,8 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// What an operator can change at the gateway to avoid this refusal; `None` if the gateway
-    /// needs no change.
+    /// Returns advice for the operator on how to fix the gateway, or `None` if the gateway needs no
+    /// change.
     pub const fn remedy(&self) -> Option<&'static str> {
         Some(match self {
             Self::Datagram(DatagramError::Eui(_)) => {
@@ -55,7 +55,8 @@ impl Refusal {
         })
     }
 
-    /// The two labels in the metric that counts refusals: what was refused, and why.
+    /// Returns two metric labels for counting this error: the part of the datagram that was
+    /// rejected, and the reason.
     pub const fn reason(&self) -> (&'static str, &'static str) {
         match self {
             Self::Datagram(error) => ("datagram", error.reason()),

@@ -1,12 +1,13 @@
 //! Decodes and encodes an `rxpk` object, which describes one frame that a gateway received.
 //!
 //! Only the fields `data`, `freq` and `datr` are required. If an optional field has no valid value,
-//! the frame is still accepted. The frame's MIC shows whether the payload is correct. Gateways with
-//! several antennas add `rsig`, which contains the signal strength and SNR at each antenna.
+//! the frame is still accepted. A corrupted payload is detected later, by the MIC check. Gateways
+//! with several antennas add `rsig`, which contains the signal strength and SNR at each antenna.
 //!
-//! Source: PROTOCOL.TXT §4 (packet_forwarder 4.0.1). Other forwarders that were examined:
-//! things4u/ESP-1ch-Gateway, `src/_txRx.ino` (numbers as text, the length of the base64 text as
-//! `size`) and tftelkamp/single_chan_pkt_fwd, `main.cpp`.
+//! Source: PROTOCOL.TXT §4 (packet_forwarder 4.0.1). The decoder also takes two other forwarders
+//! into account: things4u/ESP-1ch-Gateway (`src/_txRx.ino`) and tftelkamp/single_chan_pkt_fwd
+//! (`main.cpp`). ESP-1ch-Gateway sends numbers as strings, and sets `size` to the length of the
+//! base64 string.
 
 use std::fmt::Write as _;
 
@@ -23,13 +24,16 @@ use crate::semtech_radio::{
 };
 use crate::semtech_stat::parse_time;
 
-/// Latest accepted GPS time (in the year 2106), in milliseconds since the GPS epoch.
+/// Upper limit for a GPS timestamp from a gateway, in milliseconds since the GPS epoch. This GPS
+/// timestamp corresponds to a date in the year 2106.
 const TMMS_MAX: u64 = 4_000_000_000_000;
 
-/// Latest accepted wall-clock time (in the year 2106), in microseconds since the Unix epoch.
+/// Upper limit for a UTC timestamp from a gateway, in microseconds since the Unix epoch. This Unix
+/// timestamp corresponds to a date in the year 2106.
 const UNIX_MICROS_MAX: i64 = 4_300_000_000_000_000;
 
-/// Why one frame of a PUSH_DATA is refused. The server keeps the other frames of the same datagram.
+/// The error for a single invalid frame in a PUSH_DATA. Rejecting one frame does not affect the
+/// rest of the datagram.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RxpkError {
     /// The radio found the PHY checksum wrong (`stat` is -1).
@@ -38,8 +42,8 @@ pub enum RxpkError {
     /// The `rxpk` is not a JSON object.
     #[error("{0}")]
     Fields(String),
-    /// A required field is missing, is an array or an object, or occurs twice with different
-    /// values.
+    /// The `rxpk` has no usable value for a required field. An array, an object, or a duplicate
+    /// field with conflicting values is treated as missing.
     #[error("{0} is missing")]
     Missing(&'static str),
     /// The frequency `freq` is outside of the range of LoRa radios.
@@ -51,11 +55,11 @@ pub enum RxpkError {
     /// `data` is not base64.
     #[error("data is not base64")]
     Base64,
-    /// `data` contains no byte, or more bytes than a LoRa frame can carry.
+    /// The payload in the `data` field is empty, or is too long for a LoRa frame.
     #[error("a PHYPayload cannot have {0} bytes")]
     PayloadLength(usize),
     /// The datagram contains more than 255 frames, which no packet forwarder sends. The server
-    /// accepts the first 255 frames.
+    /// processes the first 255 frames in the datagram, and discards the rest.
     #[error("too many frames in one datagram")]
     TooMany,
 }
@@ -161,7 +165,7 @@ impl Rxpk {
     /// Converts the received frame to an [`Uplink`], the type that all gateway protocols share.
     ///
     /// * `received_at`: when this node received the datagram.
-    /// * `context`: data that the listener needs to send an answer to this frame.
+    /// * `context`: data that the listener will need later, when it responds to this frame.
     pub(crate) fn into_uplink(
         self,
         gateway: GatewayEui,
@@ -224,15 +228,15 @@ impl Rxpk {
     }
 }
 
-/// Quotes a value from a gateway for an error text: at most 60 characters, without control
-/// characters.
+/// Sanitises a string from a gateway so that an error message can quote it. Removes control
+/// characters, and keeps at most 60 characters.
 fn quoted(text: &str) -> String {
     text.chars().filter(|letter| !letter.is_control()).take(60).collect()
 }
 
-/// Returns the signal with the highest SNR. If several signals have the same SNR, returns the
-/// strongest signal. The function compares the signal values of the whole frame and of each
-/// antenna.
+/// Returns the signal with the highest SNR. If several signals have the same SNR, the one with the
+/// highest RSSI wins. The function compares the `rxpk`'s top-level SNR and RSSI with the
+/// per-antenna values in its `rsig` array.
 fn best_signal(fields: &Fields<'_>, modulation: Modulation) -> Signal {
     let has_snr = matches!(modulation, Modulation::Lora { .. });
     let antennas = fields.list("rsig").unwrap_or_default();

@@ -1,10 +1,10 @@
-//! Stores the gateways that have recently sent datagrams, and the address for each gateway's
-//! downlinks. If there are too many gateways, the one that has been silent longest is forgotten
-//! first.
+//! Tracks the gateways that have recently sent datagrams, and the address to which each gateway's
+//! downlinks are sent. When there are too many gateways, the least recently seen gateway is
+//! evicted.
 //!
 //! Downlinks are sent to the source address of the gateway's latest PULL_DATA. The source address
-//! of a PUSH_DATA is not used, because a forwarder listens for downlinks on another port. The
-//! address of a forwarder behind a NAT may change.
+//! of a PUSH_DATA is not used for downlinks, because a packet forwarder listens for downlinks on a
+//! different port. The address of a packet forwarder behind a NAT might change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -22,25 +22,25 @@ use crate::semtech_ways::Ways;
 pub struct Path {
     /// The source address of the latest PULL_DATA.
     pub address: SocketAddr,
-    /// When the latest PULL_DATA arrived.
+    /// The arrival time of the latest PULL_DATA.
     pub last_pull: Instant,
     /// The protocol version of the latest PULL_DATA. The forwarder ignores a PULL_RESP with a
     /// different protocol version.
     pub version: Version,
 }
 
-/// The stored data about one gateway.
+/// The information that a listener keeps about one gateway.
 #[derive(Clone, Debug)]
 pub struct SeenGateway {
-    /// When the first datagram of the gateway arrived.
+    /// The arrival time of the gateway's first datagram.
     pub first_seen: Instant,
-    /// When the latest datagram of the gateway arrived.
+    /// The arrival time of the gateway's latest datagram.
     pub last_seen: Instant,
     /// The source address of the gateway's latest datagram of any type.
     pub last_address: SocketAddr,
-    /// Number of PUSH_DATA received.
+    /// Number of PUSH_DATA datagrams received.
     pub pushes: u64,
-    /// Number of PULL_DATA received.
+    /// Number of PULL_DATA datagrams received.
     pub pulls: u64,
     /// Number of valid frames received. The frames of an unregistered gateway are counted too,
     /// although they are dropped.
@@ -49,7 +49,7 @@ pub struct SeenGateway {
     pub path: Option<Path>,
     pub(crate) powers: Powers,
     counter: Option<CounterSight>,
-    /// The addresses of other forwarders with the same EUI.
+    /// The addresses of any other packet forwarders that use the same gateway EUI.
     pub(crate) ways: Ways,
 }
 
@@ -69,8 +69,9 @@ impl SeenGateway {
         }
     }
 
-    /// Records a value of the concentrator's counter. The counter reached the value `tmst` at the
-    /// time `at` or slightly earlier.
+    /// Records a sample of the concentrator's microsecond counter. `at` is the time at which the
+    /// server received the counter value. Because of network latency, the sample is already
+    /// slightly out of date when it arrives.
     pub(crate) fn observe_counter(&mut self, at: Instant, tmst: u32) {
         if !self.ways.is_one() {
             return;
@@ -83,25 +84,28 @@ impl SeenGateway {
         self.counter = Some(counter);
     }
 
-    /// Returns how long it takes until the concentrator's counter reaches `tmst`, or zero if it
-    /// already has. The result is `None` if the counter is unknown, or if several forwarders have
-    /// this EUI.
+    /// Returns the time remaining until the concentrator's counter reaches `tmst`, or zero if the
+    /// counter has already passed that value. Returns `None` if the concentrator's counter has not
+    /// been sampled yet. Also returns `None` if several packet forwarders share this gateway's EUI,
+    /// because their concentrators have unrelated `tmst` counters.
     ///
-    /// The result is slightly too long, because the function ignores the network delay between
-    /// gateway and server.
+    /// The result is slightly too large, because the gateway's latest `tmst` reading was already a
+    /// little old when it reached the server.
     pub(crate) fn time_until(&self, now: Instant, tmst: u32) -> Option<Duration> {
         let CounterSight { tmst: seen, at } = self.counter.filter(|_| self.ways.is_one())?;
         let elapsed = now.since(at).as_micros();
-        // The counter wraps every 71.6 minutes, so a value that is more than 35.8 minutes ahead
-        // counts as past.
+        // The concentrator's counter wraps every 71.6 minutes. With wrapping subtraction, a `tmst`
+        // that has just passed appears to be almost 71.6 minutes in the future. If `tmst` appears
+        // to be more than 35.8 minutes (half the counter's range) in the future, assume that it has
+        // already passed.
         let ahead = tmst.wrapping_sub(seen);
         let ahead = if ahead > u32::MAX / 2 { 0 } else { u128::from(ahead) };
         Some(Duration::from_micros(u64::try_from(ahead.saturating_sub(elapsed)).unwrap_or(0)))
     }
 }
 
-/// A list of gateways with a limited length. When the list is full, a new gateway replaces the one
-/// that has been silent longest.
+/// A bounded list of recently seen gateways. When the list is full, adding a gateway evicts the
+/// least recently seen gateway.
 #[derive(Debug)]
 pub(crate) struct SeenList {
     limit: usize,
@@ -115,8 +119,8 @@ impl SeenList {
         Self { limit, gateways: BTreeMap::new(), by_age: BTreeSet::new() }
     }
 
-    /// Records that a datagram of the gateway has arrived. Returns whether the gateway is new in
-    /// the list.
+    /// Records that a datagram has arrived from the gateway. Returns `true` if the gateway was not
+    /// already in the list.
     pub(crate) fn touch(&mut self, now: Instant, gateway: GatewayEui, from: SocketAddr) -> bool {
         let known = self.remove(gateway);
         let is_new = known.is_none();
@@ -127,8 +131,7 @@ impl SeenList {
         is_new
     }
 
-    /// Adds a gateway to the list. If the list is full, the new gateway replaces the one that has
-    /// been silent longest.
+    /// Adds a gateway to the list. If the list is full, the least recently seen gateway is evicted.
     pub(crate) fn insert(&mut self, gateway: GatewayEui, entry: SeenGateway) {
         self.remove(gateway);
         if self.gateways.len() == self.limit

@@ -1,14 +1,15 @@
-//! One UDP listener for packet forwarders, without its socket.
+//! The protocol logic of one UDP listener for Semtech packet forwarders. The caller performs all
+//! socket I/O.
 //!
 //! Call [`Server::handle_datagram`] for each datagram, [`Server::send`] for each downlink, and
-//! [`Server::handle_timeout`] when [`Server::poll_timeout`] is due. After each call, take all
-//! outputs from [`Server::poll_output`]. The listener acknowledges the datagrams of every gateway,
-//! because an acknowledgement only means that a datagram has arrived. The listener forwards frames
-//! to the network server only if their gateway is registered. Source: PROTOCOL.TXT §3-§6.
+//! [`Server::handle_timeout`] when [`Server::poll_timeout`] is due. After each of these calls,
+//! drain [`Server::poll_output`]. The listener acknowledges datagrams even from unregistered
+//! gateways, because an acknowledgement only confirms that the datagram arrived. The listener
+//! discards the uplink frames of unregistered gateways. Source: PROTOCOL.TXT §3-§6.
 //!
 //! Every downlink that [`Server::send`] accepted has exactly one outcome: [`Output::TxAck`], or
-//! [`Output::TxSilent`] after [`ACK_TIMEOUT`](crate::semtech::ACK_TIMEOUT). A later TX_ACK for the
-//! downlink is reported as an [`Output::StrayTxAck`].
+//! [`Output::TxSilent`] after [`ACK_TIMEOUT`](crate::semtech::ACK_TIMEOUT). A TX_ACK that arrives
+//! after the downlink's outcome has been reported produces an [`Output::StrayTxAck`].
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -35,9 +36,10 @@ pub const REGISTERED_MAX: usize = 65_536;
 /// Maximum number of unregistered gateways that one listener remembers, so that an operator can see
 /// them.
 pub const UNREGISTERED_MAX: usize = 256;
-/// Minimum time between a repeated PULL_RESP and the transmission time of its frame. Semtech's
-/// forwarders need the PULL_RESP up to 42.5 ms before the transmission. The value of 80 ms leaves
-/// 37.5 ms for the transfer over the network.
+/// The minimum lead time for retrying a PULL_RESP. If the server knows that the transmission is due
+/// sooner, it skips the retry. Semtech's packet forwarders reject a PULL_RESP that arrives too
+/// close to the transmission; the strictest require 42.5 ms of lead time. The 80 ms consist of 42.5
+/// ms of lead time for the packet forwarder and 37.5 ms for network latency.
 const RETRY_LEAD_MIN: Duration = Duration::from_millis(80);
 
 /// An output of the listener.
@@ -59,11 +61,11 @@ pub enum Output {
         /// The gateway's statistics.
         stat: Stat,
     },
-    /// A gateway has accepted or refused a downlink.
+    /// A gateway has accepted or rejected a downlink.
     TxAck(TxAck),
-    /// A gateway did not answer a downlink in time, so the downlink has failed.
+    /// A gateway did not send a TX_ACK in time, so the downlink has failed.
     TxSilent {
-        /// The gateway that did not answer.
+        /// The gateway that did not respond.
         gateway: GatewayEui,
         /// The identifier of the downlink.
         downlink_id: u32,
@@ -72,15 +74,17 @@ pub enum Output {
     Pulled {
         /// The gateway that sent the PULL_DATA.
         gateway: GatewayEui,
-        /// When the gateway's previous PULL_DATA arrived; `None` for its first one.
+        /// The arrival time of the gateway's previous PULL_DATA, or `None` if this is its first
+        /// PULL_DATA.
         before: Option<Instant>,
     },
-    /// A gateway has sent an unexpected TX_ACK. Another node may have sent the downlink.
+    /// A gateway has sent a TX_ACK that matches no downlink in flight on this listener. The TX_ACK
+    /// might belong to a downlink that another node sent.
     StrayTxAck {
         /// The gateway that sent the TX_ACK.
         gateway: GatewayEui,
-        /// The complete datagram. The node that has sent the downlink must pass this datagram to
-        /// [`Server::handle_stray_tx_ack`].
+        /// The complete datagram. The caller should forward this TX_ACK to the node that sent the
+        /// downlink. That node must then call [`Server::handle_stray_tx_ack`] with the datagram.
         datagram: Vec<u8>,
     },
     /// A gateway's PULL_DATA came from a new address.
@@ -90,52 +94,56 @@ pub enum Output {
         /// The new address for the gateway's downlinks.
         path: Path,
     },
-    /// Two forwarders have the same EUI. The listener reports each shared EUI only once. The answer
-    /// to an uplink is sent to the forwarder that received the uplink.
+    /// Two packet forwarders are using the same gateway EUI. The listener reports a duplicate
+    /// gateway EUI only once, not for every datagram. A downlink that responds to an uplink is sent
+    /// to the packet forwarder that received that uplink.
     Twins {
-        /// The EUI of both forwarders.
+        /// The gateway EUI that the two packet forwarders share.
         gateway: GatewayEui,
-        /// The addresses from which the two forwarders send PULL_DATA. The address that was used
-        /// last comes first.
+        /// The addresses from which the two packet forwarders send PULL_DATA. The most recently
+        /// used address comes first.
         addresses: [SocketAddr; 2],
     },
-    /// An unregistered gateway that the listener did not know has sent a datagram.
+    /// A datagram has arrived from an unregistered gateway that was not seen before. The listener
+    /// emits this event only once per gateway, unless the gateway drops out of the list of recently
+    /// seen gateways.
     UnregisteredGateway {
         /// Gateway EUI.
         gateway: GatewayEui,
         /// The source address of the datagram.
         from: SocketAddr,
     },
-    /// A datagram or a part of it was refused.
+    /// All or part of a datagram was rejected.
     Refused {
         /// The source address of the datagram.
         from: SocketAddr,
         /// The gateway EUI in the datagram; `None` if the datagram contains none.
         gateway: Option<GatewayEui>,
-        /// Why the datagram or the part was refused.
+        /// The reason for the rejection.
         refusal: Refusal,
     },
 }
 
-/// The number of received datagrams for each outcome. Each datagram is counted for one outcome
-/// only.
+/// The number of received datagrams, broken down by how they were handled. Each datagram is counted
+/// in exactly one category.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// PUSH_DATA with a valid body, even if its frames were refused.
+    /// Number of PUSH_DATA datagrams with a valid body, including datagrams whose frames were
+    /// rejected.
     pub push_data: u64,
-    /// PULL_DATA of any gateway.
+    /// Number of PULL_DATA datagrams, from both registered and unregistered gateways.
     pub pull_data: u64,
-    /// Number of TX_ACK datagrams that answered a downlink in flight.
+    /// Number of TX_ACK datagrams that matched a downlink in flight.
     pub tx_ack: u64,
-    /// Number of TX_ACK datagrams that match no waiting downlink: late, repeated, forged, or for a
-    /// downlink of another node.
+    /// Number of TX_ACK datagrams that matched no downlink in flight, because they were late,
+    /// duplicated, forged, or meant for another node.
     pub tx_ack_unknown: u64,
-    /// Datagrams that could not be decoded: [`Refusal::Datagram`].
+    /// Number of datagrams that could not be decoded (see [`Refusal::Datagram`]).
     pub unreadable: u64,
 }
 
-/// One UDP listener for packet forwarders. The documentation of the module `semtech_server` says
-/// how to use it.
+/// One UDP listener for packet forwarders. See the documentation of the `semtech_server` module for
+/// usage.
 #[derive(Debug)]
 pub struct Server {
     acknowledging: Acknowledging,
@@ -150,8 +158,8 @@ impl Server {
     /// Creates a listener that has received nothing yet. By default, the listener acknowledges
     /// datagrams.
     ///
-    /// * `seed`: the token of the listener's first downlink, which must be random at each start of
-    ///   the node.
+    /// * `seed`: the initial value for the 16-bit tokens in PULL_RESP datagrams. The caller must
+    ///   choose a new random value each time the node boots.
     pub fn new(seed: u16) -> Self {
         Self {
             acknowledging: Acknowledging::All,
@@ -163,9 +171,10 @@ impl Server {
         }
     }
 
-    /// Sets which datagrams are acknowledged. A node sends no acknowledgements while it starts or
-    /// forms its cluster. Before a stop, the node first acknowledges only PUSH_DATA, and then no
-    /// datagrams. A listener handles every datagram, even if it sends no acknowledgements.
+    /// Configures which datagrams the listener acknowledges. A node does not acknowledge gateway
+    /// datagrams while it is starting up or forming its cluster. During shutdown, the node first
+    /// stops acknowledging PULL_DATA, and later stops acknowledging PUSH_DATA too. A listener
+    /// processes every datagram, even when acknowledgements are turned off.
     pub fn set_acknowledging(&mut self, acknowledging: Acknowledging) {
         self.acknowledging = acknowledging;
     }
@@ -173,8 +182,8 @@ impl Server {
     /// Handles one received datagram.
     ///
     /// * `from`: the source address of the datagram, to which the acknowledgement is sent.
-    /// * `is_registered`: returns whether a gateway is registered. The function is called at most
-    ///   once.
+    /// * `is_registered`: a callback that returns whether a gateway is registered. The callback is
+    ///   invoked at most once.
     pub fn handle_datagram(
         &mut self,
         now: Instant,
@@ -199,10 +208,9 @@ impl Server {
         }
     }
 
-    /// Handles a TX_ACK that a gateway has sent to another node.
+    /// Handles a TX_ACK that another node received from a gateway and forwarded to this node.
     ///
-    /// * Returns whether the TX_ACK belongs to a downlink that waits for an answer on this
-    ///   listener.
+    /// * Returns whether the TX_ACK matches a downlink that is in flight on this listener.
     pub fn handle_stray_tx_ack(&mut self, now: Instant, datagram: &[u8]) -> bool {
         let Ok((head, UpwardKind::TxAck, body)) = split_upward(datagram) else { return false };
         let Ok(reply) = TxReply::parse(body) else { return false };
@@ -211,11 +219,13 @@ impl Server {
         true
     }
 
-    /// Returns the datagram that asks a gateway to send `downlink`, and the address for this
-    /// datagram. A later [`Output`] reports whether the gateway has accepted the downlink.
+    /// Builds the PULL_RESP that asks a gateway to transmit `downlink`, and returns the datagram
+    /// with its destination address. A later [`Output`] reports whether the gateway has accepted
+    /// the downlink.
     ///
-    /// * Errors: why this listener cannot send the downlink. If this function returns an error,
-    ///   [`Self::poll_output`] reports nothing about the downlink.
+    /// * Errors: the downlink cannot be sent, for example because the gateway has sent no recent
+    ///   PULL_DATA. If this function returns an error, [`Self::poll_output`] reports nothing about
+    ///   the downlink.
     pub fn send(
         &mut self,
         now: Instant,
@@ -249,49 +259,51 @@ impl Server {
         self.outputs.pop_front()
     }
 
-    /// When to call [`Self::handle_timeout`] next, and the name of that deadline.
+    /// Returns the next deadline for calling [`Self::handle_timeout`], and the name of that
+    /// deadline.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         self.flights.next_deadline().map(|deadline| (deadline, "tx_ack"))
     }
 
-    /// Reports the downlinks that gateways have not answered in time.
+    /// Reports every downlink whose TX_ACK did not arrive in time.
     pub fn handle_timeout(&mut self, now: Instant) {
         while let Some((gateway, flight)) = self.flights.expire(now) {
             self.outputs.push_back(Output::TxSilent { gateway, downlink_id: flight.downlink_id });
         }
     }
 
-    /// The address for a gateway's downlinks, even if the gateway has not confirmed it for a long
-    /// time.
+    /// Returns the address to which a gateway's downlinks are sent, even if the gateway's last
+    /// PULL_DATA arrived long ago.
     pub fn path(&self, gateway: GatewayEui) -> Option<Path> {
         self.seen(gateway).and_then(|entry| entry.path)
     }
 
-    /// The stored data about one gateway, whether it is registered or not.
+    /// Returns the information that this listener keeps about a gateway, whether or not the gateway
+    /// is registered.
     pub fn seen(&self, gateway: GatewayEui) -> Option<&SeenGateway> {
         self.registered.entry(gateway).or_else(|| self.unregistered.entry(gateway))
     }
 
-    /// The registered gateways that have sent anything since the start, at most [`REGISTERED_MAX`],
-    /// in the order of their EUIs.
+    /// Returns the registered gateways that have sent a datagram since this node booted, sorted by
+    /// EUI. At most [`REGISTERED_MAX`] gateways are remembered.
     pub fn registered(&self) -> impl Iterator<Item = (GatewayEui, &SeenGateway)> {
         self.registered.iter()
     }
 
-    /// The unregistered gateways that have recently sent anything, at most [`UNREGISTERED_MAX`], in
-    /// the order of their EUIs.
+    /// Returns the unregistered gateways that have recently sent a datagram, sorted by EUI. At most
+    /// [`UNREGISTERED_MAX`] gateways are remembered.
     ///
-    /// A gateway that was just registered stays in the list until its next datagram.
+    /// A newly registered gateway stays in this list until its next datagram arrives.
     pub fn unregistered(&self) -> impl Iterator<Item = (GatewayEui, &SeenGateway)> {
         self.unregistered.iter()
     }
 
-    /// The number of received datagrams for each outcome.
+    /// Returns the number of received datagrams, broken down by how they were handled.
     pub const fn tally(&self) -> Tally {
         self.tally
     }
 
-    /// Number of downlinks that wait for their TX_ACK.
+    /// Returns the number of downlinks that are awaiting a TX_ACK.
     pub fn in_flight(&self) -> usize {
         self.flights.len()
     }
@@ -307,8 +319,8 @@ impl Server {
         } else {
             (&mut self.unregistered, &mut self.registered)
         };
-        // If the gateway was registered or deleted since its last datagram, move its stored data to
-        // the right list.
+        // The gateway might have been registered or deleted since its last datagram. Make sure that
+        // the gateway is in the correct list: `registered` or `unregistered`.
         let moved = other.remove(gateway).map(|entry| list.insert(gateway, entry)).is_some();
         let is_new = list.touch(now, gateway, from);
         if (is_new || moved) && !registered {
@@ -423,7 +435,7 @@ impl Server {
         let Head { gateway, token, .. } = head;
         let reply = match TxReply::parse(body) {
             Ok(reply) => reply,
-            // After an unreadable TX_ACK, the listener continues to wait for a valid one.
+            // If a TX_ACK cannot be decoded, the listener keeps waiting for a valid TX_ACK.
             Err(error) => {
                 self.tally.unreadable += 1;
                 return self.refuse(from, Some(gateway), error.into());
@@ -439,9 +451,9 @@ impl Server {
         self.landed(now, gateway, flight, &reply, Some(from));
     }
 
-    /// Handles a gateway's answer to a downlink of this listener.
+    /// Handles a gateway's TX_ACK for a downlink that this listener sent.
     ///
-    /// * `from`: the source address of the answer; `None` if the answer arrived at another node.
+    /// * `from`: the source address of the TX_ACK, or `None` if another node received the TX_ACK.
     fn landed(
         &mut self,
         now: Instant,
@@ -465,9 +477,11 @@ impl Server {
         self.outputs.push_back(Output::TxAck(TxAck { gateway, downlink_id, status }));
     }
 
-    /// Sends a refused downlink again with a lower power.
+    /// Retries a downlink at a lower transmit power, after the gateway has rejected the requested
+    /// power.
     ///
-    /// * Returns false if no lower power is available, or if the downlink would be too late.
+    /// * Returns `false` without retrying if time is too short, or if the gateway has rejected
+    ///   every lower transmit power.
     fn retry(
         &mut self,
         now: Instant,
@@ -496,8 +510,8 @@ impl Server {
         true
     }
 
-    /// Gives a downlink its token, and encodes its datagram; `None` if too many downlinks wait for
-    /// their TX_ACK.
+    /// Assigns a token to a downlink and encodes the PULL_RESP. Returns `None` if too many
+    /// downlinks are awaiting a TX_ACK.
     fn transmit(
         &mut self,
         now: Instant,
@@ -509,8 +523,8 @@ impl Server {
         let token = self.flights.launch(now, gateway, downlink_id, txpk.clone())?;
         let bytes = txpk.encode(path.version, token);
         if path.version == Version::V1 {
-            // Version 1 of the protocol has no TX_ACK, so the downlink is reported as sent
-            // immediately.
+            // Version 1 of the protocol has no TX_ACK, so immediately report the downlink as
+            // successful.
             self.flights.land(gateway, token);
             let status = TxStatus::Ok;
             self.outputs.push_back(Output::TxAck(TxAck { gateway, downlink_id, status }));
@@ -519,7 +533,7 @@ impl Server {
     }
 }
 
-/// Creates the `txpk` of a downlink, with the settings of the gateway that sends it.
+/// Builds the `txpk` object for a downlink, applying the settings of the transmitting gateway.
 fn txpk_of(downlink: &Downlink, settings: GatewaySettings) -> Txpk {
     let timing = match downlink.timing {
         DownlinkTiming::Immediately => TxTiming::Immediately,

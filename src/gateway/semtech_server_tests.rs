@@ -82,7 +82,7 @@ fn in_one_second(tmst: u32) -> DownlinkTiming {
     DownlinkTiming::Delay { tmst, delay: Duration::from_secs(1) }
 }
 
-/// A listener for which the gateways 1 to 9 are registered.
+/// A listener under test. Gateways 1 to 9 are registered.
 struct World {
     server: Server,
 }
@@ -92,7 +92,7 @@ impl World {
         Self { server: Server::new(0xFFFE) }
     }
 
-    /// A listener that received a PULL_DATA of gateway 1 at 0 s.
+    /// Creates a listener and delivers a PULL_DATA from gateway 1 to it at time 0.
     fn with_path() -> Self {
         let mut world = Self::new();
         world.datagram(0, DOWN, &encode_pull_data(head(1, 1)));
@@ -213,7 +213,8 @@ fn registering_a_gateway_keeps_the_path_it_had_opened() {
     assert_eq!(server.unregistered().count(), 0);
     assert_eq!(server.registered().count(), 1);
     assert_eq!(server.path(eui(10)).unwrap().address, address(DOWN));
-    // After its deletion, the gateway is reported as an unregistered gateway again.
+    // After a gateway is deleted from the registry, the gateway's next datagram produces an
+    // `UnregisteredGateway` event.
     while server.poll_output().is_some() {}
     server.handle_datagram(at(2), address(UP), &push(10, 1, 0), |_| false);
     let announced = Output::UnregisteredGateway { gateway: eui(10), from: address(UP) };
@@ -275,8 +276,8 @@ fn of_two_forwarders_with_one_eui_the_one_that_heard_answers() {
     assert_eq!(world.send(800, &answer(1, 14, &own)).0, address(DOWN));
     let to = world.send(800, &downlink(1, 14, in_one_second(1))).0;
     assert_eq!(to, address(DOWN), "the latest path if there is no context");
-    // After the forwarder has refused a downlink, the server sends it again to the same forwarder,
-    // with a lower power.
+    // If a forwarder rejects the transmit power, the server resends the downlink to the same
+    // forwarder at a lower power.
     let token = world.send(900, &answer(2, 14, &twins)).1;
     let reply = |status| TxReply { status, power_used_dbm: None }.encode(head(1, token));
     world.datagram(900, MOVED, &reply(TxStatus::Ok));
@@ -284,8 +285,8 @@ fn of_two_forwarders_with_one_eui_the_one_that_heard_answers() {
     let refused = TxReply { status: TxStatus::TxPower, power_used_dbm: None };
     let outputs = world.datagram(920, MOVED, &refused.encode(head(1, token)));
     assert!(matches!(&outputs[..], [Output::Send { to, .. }] if *to == address(MOVED)));
-    // One of the two forwarders has been silent for too long, so the other one now gets all
-    // downlinks.
+    // One of the two forwarders has stopped sending PULL_DATA, so all downlinks now go to the
+    // remaining forwarder.
     world.datagram(61_000, DOWN, &pull);
     let late = world.send(61_100, &answer(4, 14, &twins)).0;
     assert_eq!(late, address(DOWN));
@@ -363,8 +364,8 @@ fn each_downlink_has_its_token_and_one_outcome() {
     let again = world.tx_ack(21, 0, TxStatus::Ok);
     let refusal = Refusal::UnknownToken { token: 0 };
     let refused = Output::Refused { from: address(DOWN), gateway: Some(eui(1)), refusal };
-    // Another node may have sent the downlink. The node that has sent the downlink accepts the
-    // TX_ACK.
+    // A TX_ACK with an unknown token might belong to a downlink that another node sent. Only the
+    // node that sent the downlink accepts the TX_ACK.
     let [first, Output::StrayTxAck { gateway, datagram }] = &again[..] else { panic!("{again:?}") };
     assert_eq!((first, *gateway), (&refused, eui(1)));
     assert!(!world.server.handle_stray_tx_ack(at(21), datagram));
@@ -414,10 +415,11 @@ fn a_token_in_flight_is_not_given_again_and_flights_are_bounded() {
     assert!(!tokens.contains(&token));
 }
 
-/// Sends a downlink at `eirp_dbm` to a gateway that accepts only the powers in `table`. The
-/// function returns when the gateway has accepted the downlink or the server has given up.
+/// Sends a downlink at `eirp_dbm` to a gateway that accepts only the transmit powers in `table`.
+/// The test acts as the gateway and answers each PULL_RESP. The exchange ends when an attempt
+/// succeeds or the server stops retrying.
 ///
-/// * Returns the powers that the server has requested, and the final status of the downlink.
+/// * Returns the transmit power of each attempt, and the final status of the downlink.
 fn ask(world: &mut World, now: u64, table: &[i8], eirp_dbm: i8) -> (Vec<i8>, TxStatus) {
     let (_, mut token, mut txpk) =
         world.send(now, &downlink(1, eirp_dbm, DownlinkTiming::Immediately));
@@ -439,8 +441,8 @@ fn ask(world: &mut World, now: u64, table: &[i8], eirp_dbm: i8) -> (Vec<i8>, TxS
 
 #[test]
 fn the_highest_power_that_a_gateway_can_make_is_found_once_and_remembered() {
-    // The power table of Semtech's configuration for EU868, which ends below the 29 dBm that are
-    // allowed in RX2.
+    // The transmit power table from Semtech's EU868 configuration. A downlink in RX2 is allowed to
+    // use 29 dBm, but this gateway supports at most 27 dBm.
     let stock = [-6, -3, 0, 3, 6, 10, 11, 12, 13, 14, 16, 20, 23, 25, 26, 27];
     let mut world = World::with_path();
     assert_eq!(ask(&mut world, 10, &stock, 16), (vec![16], TxStatus::Ok));

@@ -16,11 +16,12 @@ use crate::semtech_radio::rounded;
 pub struct Stat {
     /// Time on the gateway's own clock.
     pub time: Option<WallTime>,
-    /// Latitude in degrees north, -90 to 90. Only gateways that know their position report it.
+    /// Latitude in degrees north, -90 to 90. A gateway omits this field if it does not know its
+    /// position.
     pub latitude_deg: Option<f64>,
     /// Longitude in degrees east, -180 to 180.
     pub longitude_deg: Option<f64>,
-    /// Altitude in metres above the sea.
+    /// Altitude in metres above sea level.
     pub altitude_m: Option<i32>,
     /// Number of frames received.
     pub rx_received: Option<u32>,
@@ -28,7 +29,8 @@ pub struct Stat {
     pub rx_ok: Option<u32>,
     /// Number of frames forwarded to the server.
     pub rx_forwarded: Option<u32>,
-    /// Share of the gateway's PUSH_DATA that were acknowledged, in tenths of a percent.
+    /// The fraction of the gateway's PUSH_DATA datagrams that were acknowledged, in tenths of a
+    /// percent.
     pub acknowledged_permille: Option<u16>,
     /// Number of downlink datagrams received.
     pub downlinks_received: Option<u32>,
@@ -39,8 +41,8 @@ pub struct Stat {
 impl Stat {
     /// Decodes a `stat` object.
     ///
-    /// * Errors: [`DatagramError::Shape`] if `json` is not an object. A value that cannot be
-    ///   decoded is `None`.
+    /// * Errors: [`DatagramError::Shape`] if `json` is not an object. A field that cannot be
+    ///   decoded is set to `None`.
     pub(crate) fn parse(json: &str) -> Result<Self, DatagramError> {
         let fields = Fields::parse(json).map_err(|error| json_error(&error))?;
         let within = |name, limit: f64| fields.real(name).filter(|value| value.abs() <= limit);
@@ -61,8 +63,9 @@ impl Stat {
         })
     }
 
-    /// Encodes the object as lora_pkt_fwd does. An unknown number is written as zero. An unknown
-    /// position is omitted.
+    /// Encodes the `stat` object in the same format as lora_pkt_fwd. A statistic whose value is
+    /// unknown is written as zero. If the gateway's location is unknown, the coordinates are
+    /// omitted.
     pub(crate) fn encode(&self, json: &mut String) {
         let time = self.time.unwrap_or_default();
         // Converts the time from RFC 3339 to "YYYY-MM-DD HH:MM:SS GMT".
@@ -88,7 +91,7 @@ impl Stat {
     }
 }
 
-/// Decodes a time like `2014-01-12 08:59:28 GMT`, or one in the format of RFC 3339.
+/// Parses a timestamp in either the format `2014-01-12 08:59:28 GMT` or RFC 3339 format.
 pub(crate) fn parse_time(text: &str) -> Option<WallTime> {
     match text.strip_suffix(" GMT").or_else(|| text.strip_suffix(" UTC")) {
         Some(bare) => format!("{bare}Z").parse().ok(),

@@ -1,7 +1,7 @@
 //! Decodes and encodes the body of a TX_ACK, which reports whether a PULL_RESP was accepted.
 //!
-//! An empty TX_ACK body means success. Source: PROTOCOL.TXT §5.6 (packet_forwarder 4.0.1).
-//! Forwarders for SX1302 add the field `warn` if they send with a lower power than requested
+//! An empty TX_ACK body means success. Source: PROTOCOL.TXT §5.6 (packet_forwarder 4.0.1). SX1302
+//! packet forwarders add the field `warn` if they transmit at a lower power than requested
 //! (Lora-net/sx1302_hal, packet_forwarder/src/lora_pkt_fwd.c).
 
 use lorawan::TxStatus;
@@ -9,19 +9,20 @@ use lorawan::TxStatus;
 use crate::semtech_fields::{Fields, heard_text};
 use crate::semtech_head::{DatagramError, Head, json_error, tx_ack_head};
 
-/// A forwarder's answer to a PULL_RESP.
+/// A packet forwarder's response to a PULL_RESP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxReply {
-    /// Status of the frame; [`TxStatus::InternalError`] if the forwarder reports an error that the
-    /// protocol does not define.
+    /// Indicates whether the forwarder accepted the downlink. An unknown error code is mapped to
+    /// [`TxStatus::InternalError`].
     pub status: TxStatus,
-    /// The real transmit power in dBm, if the forwarder warns that it differs from the requested
-    /// power.
+    /// The actual transmit power in dBm. This field is set only if the TX_ACK contains a warning
+    /// that the actual power differs from the requested power.
     pub power_used_dbm: Option<i8>,
 }
 
 impl TxReply {
-    /// The answer for a frame that was accepted and will be sent with the requested power.
+    /// The TX_ACK that reports success: the forwarder accepted the frame and will transmit it at
+    /// the requested power.
     pub const OK: Self = Self { status: TxStatus::Ok, power_used_dbm: None };
 
     /// Decodes the body of a TX_ACK.

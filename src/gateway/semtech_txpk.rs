@@ -1,7 +1,7 @@
 //! Decodes and encodes the body of a PULL_RESP, which contains one frame to send.
 //!
-//! Source: PROTOCOL.TXT §6 (packet_forwarder 4.0.1), and the source of lora_pkt_fwd, which shows
-//! the required fields.
+//! Source: PROTOCOL.TXT §6 (packet_forwarder 4.0.1). The list of required fields comes from the
+//! source code of lora_pkt_fwd.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -20,7 +20,7 @@ use crate::semtech_radio::{
     parse_modulation, rounded,
 };
 
-/// When the gateway must send a frame.
+/// The time at which the gateway must transmit a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TxTiming {
     /// `imme`: the gateway sends the frame as soon as possible.
@@ -32,13 +32,13 @@ pub enum TxTiming {
     Gps(GpsTime),
 }
 
-/// Why a `txpk` cannot be sent.
+/// The reason why a `txpk` cannot be sent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TxpkError {
     /// The `txpk` contains none of the fields `imme`, `tmst` and `tmms`.
     #[error("imme, tmst and tmms are missing")]
     Timing,
-    /// The frequency `freq` is outside of the range of LoRa radios.
+    /// The frequency in `freq` is outside the range that LoRa radios support.
     #[error("freq {0} MHz is out of range")]
     Frequency(String),
     /// `modu`, `datr`, `codr` or `fdev` is missing or unknown.
@@ -50,13 +50,13 @@ pub enum TxpkError {
     /// `data` is not base64.
     #[error("data is not base64")]
     Base64,
-    /// `data` contains no byte, or more bytes than a LoRa frame can carry.
+    /// The payload in the `data` field is empty, or too long for a LoRa frame.
     #[error("a PHYPayload cannot have {0} bytes")]
     PayloadLength(usize),
     /// `size` differs from the number of bytes in `data`.
     #[error("size says {told}, data holds {seen}")]
     Size {
-        /// The value of `size`.
+        /// The payload length declared in the `size` field.
         told: u64,
         /// Number of bytes in `data`.
         seen: usize,
@@ -76,13 +76,13 @@ impl From<PayloadFault> for TxpkError {
 /// One frame for a forwarder to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Txpk {
-    /// When the forwarder must send the frame.
+    /// The time at which the forwarder must transmit the frame.
     pub timing: TxTiming,
     /// Frequency in hertz.
     pub frequency_hz: u32,
-    /// `rfch`: number of the RF chain that sends the frame.
+    /// `rfch`: the index of the RF chain that transmits the frame.
     pub rf_chain: u8,
-    /// `ant`: number of the antenna; omitted if it is 0.
+    /// `ant`: the index of the antenna; omitted if it is 0.
     pub antenna: u8,
     /// `powe`: power at the antenna's connector, in dBm.
     pub power_dbm: i8,
@@ -126,8 +126,8 @@ struct RawTxpk<'a> {
 }
 
 impl RawTxpk<'_> {
-    /// Returns when to send the frame. The field `imme` overrides `tmst`, and `tmst` overrides
-    /// `tmms`.
+    /// Returns the time at which the frame is to be transmitted. The field `imme` overrides `tmst`,
+    /// and `tmst` overrides `tmms`.
     fn timing(&self) -> Option<TxTiming> {
         match (self.imme, self.tmst, self.tmms) {
             (Some(true), ..) => Some(TxTiming::Immediately),
@@ -139,8 +139,8 @@ impl RawTxpk<'_> {
         }
     }
 
-    /// The modulation; `None` if a field that lora_pkt_fwd requires is missing: `codr` for LoRa,
-    /// `fdev` for FSK.
+    /// Returns the modulation, or `None` if a required field is missing. Semtech's lora_pkt_fwd
+    /// requires `codr` for LoRa and `fdev` for FSK.
     fn modulation(&self) -> Option<Modulation> {
         let modulation =
             parse_modulation(Some(&self.modu), self.datr, self.codr.as_deref(), self.fdev)?;

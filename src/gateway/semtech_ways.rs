@@ -1,17 +1,21 @@
-//! Finds the address for the answer to an uplink, if several packet forwarders have the same EUI.
+//! Chooses the address for a downlink when several packet forwarders use the same gateway EUI.
 //!
-//! Several gateways have the same EUI if each still has the ID from an example configuration. If
-//! two gateways have the same EUI, a listener receives PULL_DATA alternately from two addresses.
-//! Each gateway can be recognised by the source address of its PUSH_DATA. The listener stores the
-//! source address in [`Uplink::context`], and gets the context back with the downlink. A NAT can
-//! also change the address of a single forwarder. After a NAT has changed an address, no more
-//! datagrams arrive from the old address. Downlinks are sent to the address from which the latest
-//! PULL_DATA arrived.
+//! Gateways can end up with the same EUI when their owners copy an example configuration and do not
+//! change the gateway ID. If two gateways have the same EUI, a listener receives PULL_DATA
+//! alternately from two addresses. When two gateways share an EUI, the source address of a
+//! PUSH_DATA shows which gateway received the uplink. The listener stores an uplink's source
+//! address in [`Uplink::context`], and that value is passed back to the listener with the downlink.
+//! An address change does not always mean a second gateway, because a NAT can also change the
+//! address of a single packet forwarder. After a NAT changes a packet forwarder's address, no more
+//! datagrams arrive from the old address. In the normal case of one forwarder per EUI, the listener
+//! sends each downlink to the source address of the latest PULL_DATA.
 //!
-//! One node can receive the PUSH_DATA, and another node can send the downlink. A NAT can give the
-//! same forwarder a different address for each node. The context only selects one of the addresses
-//! from which this listener has received PULL_DATA. A downlink is sent only to an address from
-//! which a PULL_DATA has come.
+//! The node that sends a downlink is not necessarily the node that received the PUSH_DATA.
+//! Different nodes might see different source addresses for the same packet forwarder if the
+//! forwarder is behind a NAT. The source address of an uplink is therefore only a hint about where
+//! to send the downlink. The node that sends the downlink compares the uplink's source address with
+//! the addresses from which it has received PULL_DATA. A downlink is only ever sent to an address
+//! from which a PULL_DATA has arrived.
 //!
 //! [`Uplink::context`]: lorawan::Uplink::context
 
@@ -23,31 +27,33 @@ use clock::Instant;
 use crate::semtech_seen::Path;
 use crate::values::PATH_AGE_MAX;
 
-/// Maximum number of addresses that are stored for one EUI, in addition to the latest one.
+/// Maximum number of previous addresses remembered for each gateway EUI.
 const OTHERS_MAX: usize = 3;
 
-/// How the source address of a gateway's PULL_DATA has changed.
+/// Describes whether a gateway's PULL_DATA came from a new address or from an address seen before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Move {
     /// The PULL_DATA came from an address that is new or was not used recently.
     New,
-    /// PULL_DATA arrives from an earlier address again, which shows that two forwarders use the
-    /// EUI.
+    /// The source address of PULL_DATA has switched back to a recently used address. A NAT would
+    /// not give a forwarder its old address back. If PULL_DATA arrives from the old address again,
+    /// a second forwarder must therefore be using the same gateway EUI.
     Twin {
-        /// The address of the other forwarder.
+        /// The address of the other packet forwarder that uses the gateway EUI.
         other: SocketAddr,
     },
-    /// The PULL_DATA came from a known address of the EUI.
+    /// The PULL_DATA came from an address that is already known for this gateway.
     Turn,
 }
 
-/// The earlier addresses of all forwarders that have the same EUI.
+/// Remembers the addresses from which a gateway EUI has recently sent PULL_DATA. These addresses
+/// reveal whether several packet forwarders share the EUI.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ways {
-    /// All known addresses except the latest one, oldest first.
+    /// All known addresses except the most recent, sorted from oldest to newest.
     others: Vec<Path>,
-    /// Whether PULL_DATA has arrived from an earlier address again, because two forwarders use this
-    /// EUI.
+    /// Whether two packet forwarders appear to share this gateway EUI. This flag is set when the
+    /// source address of PULL_DATA changes and then changes back.
     are_two: bool,
 }
 
@@ -72,7 +78,7 @@ impl Ways {
     }
 
     /// Handles a PULL_DATA whose source address has not changed. If no other address has recently
-    /// sent a PULL_DATA with this EUI, the EUI counts as unique again.
+    /// sent a PULL_DATA with this gateway EUI, the EUI is considered unique again.
     pub(crate) fn stay(&mut self, now: Instant) {
         self.others.retain(|path| now.since(path.last_pull) <= PATH_AGE_MAX);
         if self.others.is_empty() && self.are_two {
@@ -80,16 +86,20 @@ impl Ways {
         }
     }
 
-    /// Returns the address `from` as text, which is the context of uplinks from this address. If
-    /// only one forwarder uses the EUI, the context is empty, because the latest PULL_DATA shows
-    /// the address.
+    /// Returns the value for an uplink's `context` field: the uplink's source address (`from`) as
+    /// text. The source address is needed only to choose between several packet forwarders that
+    /// share an EUI. With only one forwarder there is no address to choose, so the function returns
+    /// an empty value.
     pub(crate) fn context(&self, from: SocketAddr) -> Bytes {
         if self.are_two { from.to_string().into() } else { Bytes::new() }
     }
 
-    /// Returns the path to the forwarder whose uplink has this context. The function first searches
-    /// for a path with the address and port in `context`, and then for a path with the same IP
-    /// address and any port. The result is `latest` if no path matches.
+    /// Chooses the address for a downlink, so that it reaches the same packet forwarder that
+    /// received the uplink. The `context` argument holds the uplink's source address. The function
+    /// first looks for a recent PULL_DATA that came from the same IP address and port as the
+    /// uplink. If there is none, the function looks for a PULL_DATA from the same IP address and
+    /// any port. If no PULL_DATA came from the uplink's IP address, the function returns `latest`,
+    /// the source of the most recent PULL_DATA.
     pub(crate) fn of_frame(&self, now: Instant, latest: Path, context: &[u8]) -> Path {
         let from = core::str::from_utf8(context).ok().and_then(|text| text.parse().ok());
         let Some(from) = from.filter(|_: &SocketAddr| self.are_two) else { return latest };
@@ -98,12 +108,14 @@ impl Ways {
             .unwrap_or(latest)
     }
 
-    /// Returns the path with this address, or `latest` if no path has it.
+    /// Returns the downlink route to the packet forwarder that sends PULL_DATA from `address`. If
+    /// `address` has sent no PULL_DATA recently, the function falls back to the gateway's most
+    /// recent route (`latest`).
     pub(crate) fn of_address(&self, now: Instant, latest: Path, address: SocketAddr) -> Path {
         self.find(now, latest, |other| other == address).unwrap_or(latest)
     }
 
-    /// Whether only one forwarder is known to use this EUI.
+    /// Returns whether this gateway EUI appears to be used by only one packet forwarder.
     pub(crate) const fn is_one(&self) -> bool {
         !self.are_two
     }

@@ -1,4 +1,4 @@
-//! The input and output types that the listeners of all dialects share.
+//! The protocol-independent input and output types used by all gateway listeners.
 
 use std::net::SocketAddr;
 
@@ -8,20 +8,21 @@ use lorawan::{GatewayEui, TxAck, Uplink};
 
 use crate::semtech;
 
-/// A node sends downlinks to a gateway only if the gateway has confirmed its address within the
-/// last 60 s. Every packet forwarder confirms its address at least every 30 s, with a PULL_DATA.
+/// A node sends downlinks to a gateway only if a PULL_DATA has arrived from that gateway within the
+/// last 60 s. Every packet forwarder sends a PULL_DATA at least every 30 s to keep its downlink
+/// address valid.
 pub const PATH_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// The datagrams from gateways that the listeners acknowledge.
+/// Selects which gateway datagrams the listeners acknowledge.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Acknowledging {
-    /// The listeners acknowledge PUSH_DATA and PULL_DATA.
+    /// The node acknowledges both PUSH_DATA and PULL_DATA.
     #[default]
     All,
-    /// The listeners acknowledge only PUSH_DATA. Without answers to PULL_DATA, a packet forwarder
-    /// or load balancer switches to another node.
+    /// The node acknowledges PUSH_DATA, but not PULL_DATA. When PULL_DATA goes unacknowledged, a
+    /// packet forwarder or load balancer switches to another node.
     Frames,
-    /// The listeners acknowledge no datagrams.
+    /// The node acknowledges no datagrams.
     Nothing,
 }
 
@@ -31,55 +32,59 @@ pub struct GatewaySettings {
     /// Antenna gain in dBi, minus the loss in the cable. The server subtracts this gain from the
     /// EIRP of a downlink.
     pub antenna_gain_db: i8,
-    /// Maximum power that the server requests, in dBm at the antenna connector; `None` for no
-    /// limit.
+    /// Maximum transmit power that the server requests, in dBm at the antenna connector, or `None`
+    /// for no limit.
     pub power_max_dbm: Option<i8>,
-    /// The RF chain that sends all downlinks; `None` if each downlink names its own chain.
+    /// The RF chain to use for all downlinks, or `None` to use the chain specified in each
+    /// downlink.
     pub rf_chain: Option<u8>,
 }
 
-/// Why a downlink cannot be sent.
+/// The reason why a downlink cannot be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
-    /// The gateway has never confirmed an address for its downlinks, or the last confirmation is
-    /// too old.
+    /// No valid downlink address is known, because the gateway has never sent a PULL_DATA or its
+    /// last PULL_DATA is too old.
     #[error("no gateway path: last confirmed {path_age:?} ago")]
     NoPath {
-        /// How long ago the gateway confirmed its address; `None` if it never did.
+        /// Time since the gateway's last PULL_DATA, or `None` if the gateway has never sent a
+        /// PULL_DATA.
         path_age: Option<Duration>,
     },
-    /// Too many downlinks wait for an answer from this gateway, or from all gateways together.
+    /// Too many downlinks are awaiting a TX_ACK, either for this gateway or for all gateways
+    /// combined.
     #[error("too many downlinks in flight")]
     TooManyInFlight,
-    /// The payload is empty, or longer than a LoRa frame can be.
+    /// The payload is empty or exceeds the maximum length of a LoRa frame.
     #[error("a PHYPayload cannot have {0} bytes")]
     PayloadLength(usize),
-    /// The modulation is LR-FHSS, which no gateway can send.
+    /// The downlink uses LR-FHSS modulation, which gateways cannot transmit.
     #[error("a gateway cannot send LR-FHSS")]
     Modulation,
 }
 
-/// The data that a listener has about one gateway.
+/// The information that a listener keeps about one gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownGateway {
-    /// When the first datagram of the gateway arrived.
+    /// The arrival time of the gateway's first datagram.
     pub first_seen: Instant,
-    /// When the latest datagram of the gateway arrived.
+    /// The arrival time of the gateway's latest datagram.
     pub last_seen: Instant,
     /// The source address of the gateway's latest datagram.
     pub last_address: SocketAddr,
-    /// Number of datagrams from the gateway, without its answers to downlinks.
+    /// Number of datagrams received from the gateway, not counting TX_ACK datagrams.
     pub datagrams: u64,
-    /// When the gateway last confirmed the address for its downlinks; `None` if it never did.
+    /// The arrival time of the gateway's latest PULL_DATA, or `None` if the gateway has never sent
+    /// one.
     pub path_at: Option<Instant>,
 }
 
 /// An output of [`Gateways`](crate::Gateways).
 #[derive(Clone, Debug, PartialEq)]
 pub enum Output {
-    /// A datagram that the socket of a listener must send.
+    /// A datagram that the caller must send from a listener's socket.
     Send {
-        /// The number of the listener.
+        /// The index of the listener.
         listener: u8,
         /// The address of the receiver.
         to: SocketAddr,
@@ -93,31 +98,33 @@ pub enum Output {
         /// The gateway that sent the statistics.
         gateway: GatewayEui,
     },
-    /// A gateway has accepted or refused a downlink.
+    /// A gateway has accepted or rejected a downlink.
     TxAck(TxAck),
-    /// A gateway did not answer a downlink in time, so the downlink has failed.
+    /// A gateway did not send a TX_ACK in time, so the downlink has failed.
     TxSilent {
-        /// The gateway that did not answer.
+        /// The gateway that did not respond.
         gateway: GatewayEui,
         /// The identifier of the downlink.
         downlink_id: u32,
     },
-    /// A gateway answered a downlink that this node has not sent. Another node may have sent the
-    /// downlink.
+    /// The listener has received a TX_ACK that it was not waiting for. The TX_ACK might belong to a
+    /// downlink that another node sent.
     StrayTxAck {
-        /// The gateway that sent the answer.
+        /// The gateway that sent the TX_ACK.
         gateway: GatewayEui,
-        /// The complete datagram. The node that has sent the downlink gives it to
-        /// [`Gateways::handle_stray_tx_ack`].
+        /// The complete datagram. The caller should forward this TX_ACK to the node that sent the
+        /// downlink. That node then calls [`Gateways::handle_stray_tx_ack`].
         ///
         /// [`Gateways::handle_stray_tx_ack`]: crate::Gateways::handle_stray_tx_ack
         datagram: Vec<u8>,
     },
-    /// A gateway has told this node again at which network address it receives downlinks.
+    /// A gateway has sent a PULL_DATA keepalive, which confirms the network address at which the
+    /// gateway receives downlinks.
     PathConfirmed {
-        /// The gateway that confirmed its address.
+        /// The gateway that sent the PULL_DATA.
         gateway: GatewayEui,
-        /// Time of the gateway's previous confirmation; `None` if this is the first one.
+        /// The arrival time of the gateway's previous PULL_DATA, or `None` if this is its first
+        /// PULL_DATA.
         before: Option<Instant>,
     },
     /// The address for a gateway's downlinks has changed.
@@ -127,56 +134,61 @@ pub enum Output {
         /// The new address for the gateway's downlinks.
         address: SocketAddr,
     },
-    /// Two gateways have the same EUI. The listener reports each shared EUI only once. The answer
-    /// to an uplink is sent to the gateway that received the uplink.
+    /// Two gateways have the same EUI. The listener reports a duplicate gateway EUI only once, not
+    /// for every datagram. A downlink that responds to an uplink is sent to the gateway that
+    /// received that uplink.
     Twins {
-        /// The EUI of both gateways.
+        /// The EUI that two different gateways are mistakenly both using.
         gateway: GatewayEui,
-        /// For each of the two gateways, the address to which its downlinks are sent. The address
-        /// that was used last comes first.
+        /// The IP address and port at which each of the two gateways receives downlinks. The most
+        /// recently used address comes first.
         addresses: [SocketAddr; 2],
     },
-    /// An unregistered gateway has sent a datagram and was not known before.
+    /// A datagram has arrived from an unregistered gateway that was not seen before. The listener
+    /// emits this event only once per gateway, unless the gateway drops out of the list of recently
+    /// seen gateways.
     UnregisteredGateway {
         /// Gateway EUI.
         gateway: GatewayEui,
         /// The source address of the datagram.
         from: SocketAddr,
     },
-    /// A datagram or a part of it was refused.
+    /// All or part of a datagram was rejected.
     Refused {
-        /// The source address of the refused datagram.
+        /// The source address of the rejected datagram.
         from: SocketAddr,
         /// The gateway EUI in the datagram; `None` if the datagram contains none.
         gateway: Option<GatewayEui>,
-        /// Why the datagram or the part was refused.
+        /// The reason for the rejection.
         refusal: Refusal,
     },
 }
 
-/// Why a message from a gateway was refused. Each dialect has its own reasons for a refusal.
+/// The reason why a message from a gateway was rejected. Each gateway protocol defines its own
+/// rejection reasons.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// A listener for Semtech's UDP protocol has refused a datagram or a part of it.
+    /// A listener for Semtech's UDP protocol has rejected all or part of a datagram.
     #[error(transparent)]
     Semtech(#[from] semtech::Refusal),
 }
 
 impl Refusal {
-    /// Whether the message was refused because its gateway is not registered.
+    /// Returns whether the message was rejected because the sending gateway is not registered.
     pub const fn is_unregistered(&self) -> bool {
         let Self::Semtech(refusal) = self;
         matches!(refusal, semtech::Refusal::Unregistered { .. })
     }
 
-    /// What an operator can change at the gateway to avoid this refusal; `None` if the gateway
-    /// needs no change.
+    /// Returns advice on how an operator can reconfigure the gateway to avoid this rejection, or
+    /// `None` if the gateway needs no change.
     pub const fn remedy(&self) -> Option<&'static str> {
         let Self::Semtech(refusal) = self;
         refusal.remedy()
     }
 
-    /// The label of this refusal in the metric that counts refusals.
+    /// Returns the label under which this rejection is counted in the metric of rejected gateway
+    /// messages.
     pub const fn reason(&self) -> &'static str {
         let Self::Semtech(refusal) = self;
         refusal.reason().1

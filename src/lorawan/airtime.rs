@@ -53,8 +53,8 @@ fn lora_airtime(
 ) -> Duration {
     let sf = i64::from(spreading_factor);
     let bandwidth = u64::from(bandwidth_hz.max(1));
-    // Symbols of 16 ms and longer use the low data rate optimisation. A symbol with the low data
-    // rate optimisation carries two bits fewer.
+    // LoRa's low data rate optimisation is enabled if a symbol lasts 16 ms or longer. With the low
+    // data rate optimisation, each symbol carries two fewer bits.
     let slow = (1_u64 << spreading_factor) * 1_000 >= 16 * bandwidth;
     let bits_per_symbol = 4 * (sf - if slow { 2 } else { 0 });
     // For SF5 and SF6 the sync word has 6.25 symbols instead of 4.25. For SF5 and SF6, the

@@ -1,5 +1,5 @@
-//! Handles sets of enabled channels. The module reads a channel set from a text like `8-15+65`, and
-//! finds the LinkADRReq commands that enable the set.
+//! Handles sets of enabled channels. This module parses a channel set from a string such as
+//! `8-15+65`, and computes the LinkADRReq commands that enable exactly those channels.
 //!
 //! Source: RP002-1.0.4 §2 (ChMaskCntl of each region), LoRaWAN 1.0.4 §5.3.
 
@@ -7,13 +7,12 @@ use std::collections::BTreeSet;
 
 use crate::region::{ChMaskCntl, Region};
 
-/// Maximum number of channels that LinkADRReq can switch on and off: those with the indices 0 to
-/// 95.
+/// Maximum number of channels that LinkADRReq can enable or disable (channel indices 0 to 95).
 pub const CHANNEL_COUNT_MAX: u8 = 96;
 const TEXT_LEN_MAX: usize = 512;
 const BANK: u8 = 16;
 
-/// The reasons why a text is not a set of channels.
+/// The errors that can occur when parsing a channel set from a string.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChannelTextError {
     /// A channel number is missing between two separators, or the text is empty.
@@ -25,7 +24,7 @@ pub enum ChannelTextError {
     /// A range of channels ends before it starts, for example `15-8`.
     #[error("`{first}-{last}` runs backwards")]
     Backwards {
-        /// The channel with which the range starts.
+        /// The first channel of the range.
         first: u8,
         /// The last channel of the range.
         last: u8,
@@ -38,8 +37,8 @@ pub enum ChannelTextError {
     },
 }
 
-/// Reads a set of channels from a text: numbers and ranges that are joined by `+`. The text can
-/// contain spaces. For example, `8-15+65` is the second sub-band of US915.
+/// Parses a channel set from a string of channel numbers and ranges joined by `+`. The string is
+/// allowed to contain spaces. For example, `8-15+65` is the second sub-band of US915.
 ///
 /// * Returns one or more channel indices, each from 0 to 95.
 pub fn parse_channels(text: &str) -> Result<BTreeSet<u8>, ChannelTextError> {
@@ -73,31 +72,30 @@ fn channel(text: &str) -> Result<u8, ChannelTextError> {
     }
 }
 
-/// The fields ChMask and ChMaskCntl of one LinkADRReq.
+/// The ChMask and ChMaskCntl fields of one LinkADRReq.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChannelMask {
-    /// ChMask: one bit for each channel, or for each group of channels.
+    /// ChMask: each bit enables one channel or one group of channels, depending on ChMaskCntl.
     pub ch_mask: u16,
-    /// ChMaskCntl, 0..=7: selects the channels that the bits of ChMask stand for; see
-    /// [`ChMaskCntl`].
+    /// ChMaskCntl, 0..=7: selects which channels the bits of ChMask refer to; see [`ChMaskCntl`].
     pub ch_mask_cntl: u8,
 }
 
-/// The region does not define the value of ChMaskCntl, so a device refuses the whole block of
-/// LinkADRReq.
+/// The error for a ChMaskCntl value that the region does not define. A device would reject the
+/// whole block of LinkADRReq commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("ChMaskCntl {ch_mask_cntl} has no meaning in this region")]
 pub struct ReservedChMaskCntl {
-    /// The undefined value of ChMaskCntl.
+    /// The ChMaskCntl value that was rejected.
     pub ch_mask_cntl: u8,
 }
 
 impl Region {
-    /// Returns the channels that are enabled after one LinkADRReq.
+    /// Applies the channel mask of a LinkADRReq, and returns the resulting set of enabled channels.
     ///
     /// * `enabled`: the enabled channels before the LinkADRReq.
-    /// * `defined`: the channels that the device has. The function ignores a mask's bits for
-    ///   missing channels, but a real device can refuse such a mask.
+    /// * `defined`: the channels that the device has. The function ignores mask bits for channels
+    ///   that the device does not have, although a real device might reject such a mask.
     /// * Errors: [`ReservedChMaskCntl`], when the region does not define the mask's ChMaskCntl.
     pub fn apply_channel_mask(
         &self,
@@ -108,9 +106,9 @@ impl Region {
         let ChannelMask { ch_mask, ch_mask_cntl } = mask;
         let wide = self.first_wide_channel;
         let bit = |number: u8| number < BANK && ch_mask >> number & 1 == 1;
-        // `decide` returns whether the mask enables the channel. The result is `Some(None)` if the
-        // mask does not change the channel, and `None` if the region does not define this
-        // ChMaskCntl.
+        // The `decide` closure returns whether the mask enables the given channel. `Some(None)`
+        // means that the channel keeps its current state. `None` means that the ChMaskCntl value is
+        // reserved in this region.
         let decide = |channel: u8| match self.ch_mask_cntl.get(usize::from(ch_mask_cntl)) {
             Some(ChMaskCntl::Channels { first }) => {
                 let number = channel.checked_sub(*first).filter(|number| *number < BANK);
@@ -135,16 +133,18 @@ impl Region {
         Ok(result)
     }
 
-    /// Finds the smallest number of masks that bring a device from the channels `current` to the
-    /// channels `wanted`. Send all returned masks in a single block of LinkADRReq commands.
+    /// Computes the shortest list of channel masks that changes a device's enabled channels from
+    /// the set `current` to the set `wanted`. Send all returned masks in a single block of
+    /// LinkADRReq commands.
     ///
     /// The masks use only ChMaskCntl values that exist in all revisions of the regional parameters.
-    /// Each mask changes one bank of sixteen channels, or all narrow channels at once. The function
-    /// never uses ChMaskCntl 5, which selects whole sub-bands.
+    /// Each mask either sets a block of sixteen consecutive channels, or switches all 125 kHz
+    /// channels on or off at once. The function never uses ChMaskCntl 5, which selects whole
+    /// sub-bands.
     ///
     /// * `current`, `wanted`: the enabled channels before and after the LinkADRReq commands.
-    ///   `current` and `wanted` must contain only channels that the device has.
-    /// * Returns an empty list if no channel must change.
+    ///   `current` and `wanted` must contain only channels that are defined on the device.
+    /// * Returns an empty list if no channel needs to change.
     pub fn channel_masks(
         &self,
         current: impl IntoIterator<Item = u8>,
@@ -175,7 +175,8 @@ impl Region {
         best
     }
 
-    /// Returns a mask for each bank of sixteen channels that must change.
+    /// Compares the channels in blocks of sixteen, and returns one mask for each block that
+    /// differs.
     fn bank_masks(&self, current: &BTreeSet<u8>, wanted: &BTreeSet<u8>) -> Vec<ChannelMask> {
         let mut masks = Vec::new();
         for (ch_mask_cntl, meaning) in (0..).zip(&self.ch_mask_cntl) {
@@ -190,8 +191,8 @@ impl Region {
     }
 }
 
-/// Makes the mask for sixteen channels, beginning with the channel `first`. Bit 0 belongs to the
-/// channel `first`.
+/// Builds the ChMask for sixteen consecutive channels, starting at channel index `first`. Bit 0
+/// corresponds to the lowest of the sixteen channels.
 fn mask_of(channels: &BTreeSet<u8>, first: u8) -> u16 {
     let bank = channels.range(first..first.saturating_add(BANK));
     bank.fold(0, |mask, channel| mask | 1 << (channel - first))

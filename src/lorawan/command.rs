@@ -1,52 +1,53 @@
-//! Reads a block of MAC commands that a device has sent or will receive.
+//! Decodes a sequence of uplink or downlink MAC commands.
 //!
-//! Commands have no length field, so nothing after an unknown command can be decoded. At the first
-//! unknown command, the iterator returns an error and ends. Source: LoRaWAN 1.0.4 §5, 1.1 §5.
+//! MAC commands have no length field, so nothing after an unknown command can be decoded. At the
+//! first unknown command, the iterator returns an error and ends. Source: LoRaWAN 1.0.4 §5, 1.1 §5.
 
 use core::marker::PhantomData;
 
-/// The reasons why the rest of a block of MAC commands cannot be read. The MAC commands before the
-/// error are valid.
+/// An error that stops the decoder partway through a sequence of MAC commands. The MAC commands
+/// before the error are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MacCommandError {
-    /// The MAC command is unknown, so its length is unknown. The decoder does not know commands of
-    /// later versions, proprietary ones (0x80 and up), and those of the other direction.
+    /// The MAC command is unknown, so its length is unknown. Unknown commands include those from
+    /// later LoRaWAN versions, proprietary commands (CID 0x80 and up), and commands that exist only
+    /// in the opposite direction.
     #[error("CID 0x{cid:02x} is not known, {unread} bytes after it are lost")]
     UnknownCid {
         /// Identifier (CID) of the unknown command.
         cid: u8,
-        /// Number of bytes after the identifier that cannot be read.
+        /// Number of bytes that remain undecoded after the unknown CID.
         unread: usize,
     },
-    /// The block ends inside a MAC command.
+    /// The input ends in the middle of a MAC command.
     #[error("CID 0x{cid:02x} needs {wanted} bytes, {left} are left")]
     Truncated {
         /// Identifier (CID) of the incomplete command.
         cid: u8,
         /// Number of bytes that the command needs after its identifier.
         wanted: usize,
-        /// Number of bytes that the block has after the identifier.
+        /// Number of input bytes that remain after the command's identifier.
         left: usize,
     },
-    /// A length field inside the MAC command is above the standard's limit, so the end of the
-    /// command is unknown.
+    /// A length field inside the MAC command exceeds the limit in the specification, so the end of
+    /// the command cannot be determined.
     #[error("CID 0x{cid:02x} says {seen} bytes, at most {max} are allowed")]
     InnerLength {
         /// Identifier (CID) of the command.
         cid: u8,
         /// The value of the command's length field.
         seen: usize,
-        /// The highest length that the standard allows.
+        /// The maximum length that the specification allows.
         max: usize,
     },
 }
 
-/// A MAC command of one direction: [`crate::UplinkMacCommand`] or [`crate::DownlinkMacCommand`].
+/// A MAC command in either direction: [`crate::UplinkMacCommand`] or [`crate::DownlinkMacCommand`].
 pub trait MacCommand: Sized {
-    /// Reads the MAC command with the identifier `cid`. Returns the command, and the bytes of the
-    /// block that follow it.
+    /// Reads the MAC command with the identifier `cid`. Returns the decoded command and the
+    /// remaining input bytes.
     ///
-    /// * `after`: the bytes of the block after the identifier.
+    /// * `after`: the input that follows the CID byte.
     /// * Errors: [`MacCommandError`], when the command cannot be read.
     fn read(cid: u8, after: &[u8]) -> Result<(Self, &[u8]), MacCommandError>;
 
@@ -57,7 +58,7 @@ pub trait MacCommand: Sized {
     fn name(&self) -> &'static str;
 
     /// Appends the identifier and the payload of the MAC command to `out`. If a value is too large
-    /// for its field, only its lower bits are written. RFU bits are written as 0.
+    /// for its field, only the value's low-order bits are written. RFU bits are written as 0.
     fn encode(&self, out: &mut Vec<u8>);
 
     /// Length of the encoded command in bytes, identifier included.
@@ -67,13 +68,13 @@ pub trait MacCommand: Sized {
         bytes.len()
     }
 
-    /// Iterates over the MAC commands of a block. `block`: the MAC commands in plaintext, from
-    /// FOpts or from the payload of FPort 0.
+    /// Returns an iterator that decodes a sequence of MAC commands. `block`: the MAC commands in
+    /// plaintext, from FOpts or from the payload of FPort 0.
     fn walk(block: &[u8]) -> MacCommands<'_, Self> {
         MacCommands { rest: block, direction: PhantomData }
     }
 
-    /// Encodes several MAC commands as one block, in the given order.
+    /// Encodes several MAC commands back to back, in the given order.
     fn encode_all<'a>(commands: impl IntoIterator<Item = &'a Self>) -> Vec<u8>
     where
         Self: 'a,
@@ -86,8 +87,8 @@ pub trait MacCommand: Sized {
     }
 }
 
-/// Iterates over the MAC commands of one block, in order. After an error, the iterator returns
-/// nothing more.
+/// An iterator that decodes a sequence of MAC commands, in order. After an error, the iterator
+/// yields no more items.
 #[derive(Clone, Debug)]
 pub struct MacCommands<'a, C> {
     rest: &'a [u8],
@@ -95,7 +96,7 @@ pub struct MacCommands<'a, C> {
 }
 
 impl<C> MacCommands<'_, C> {
-    /// Number of bytes in the block that are not read yet.
+    /// Returns the number of input bytes that have not been decoded yet.
     pub const fn left(&self) -> usize {
         self.rest.len()
     }
@@ -119,7 +120,7 @@ impl<C: MacCommand> Iterator for MacCommands<'_, C> {
     }
 }
 
-/// Splits the bytes after a command's identifier into the payload of `N` bytes and the rest.
+/// Splits the bytes that follow a command's identifier into an `N`-byte payload and the remainder.
 pub(crate) fn take<const N: usize>(
     cid: u8,
     after: &[u8],
@@ -130,17 +131,17 @@ pub(crate) fn take<const N: usize>(
     }
 }
 
-/// Returns bit number `number` of `byte`.
+/// Returns whether the bit at index `number` is set in `byte`.
 pub(crate) const fn bit(byte: u8, number: u32) -> bool {
     byte >> number & 1 == 1
 }
 
-/// Makes a byte from up to eight bits, starting with bit 0.
+/// Packs up to eight bits into a byte, starting with bit 0.
 pub(crate) fn byte_of(bits: &[bool]) -> u8 {
     bits.iter().rev().fold(0, |byte, bit| byte << 1 | u8::from(*bit))
 }
 
-/// The class that a 1.1 device reports as its own (LoRaWAN 1.1 §18.2).
+/// The device class that a LoRaWAN 1.1 device reports (LoRaWAN 1.1 §18.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeviceMode {
     /// Class A: the device listens only after its uplinks.

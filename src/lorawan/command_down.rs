@@ -7,33 +7,35 @@ use crate::command::{DeviceMode, MacCommand, MacCommandError, take};
 use crate::freq::{freq_from_bytes, freq_to_bytes};
 use crate::relay::{EndDeviceConf, FilterRule, ForwardLimits, RelayConf, UplinkListEntry};
 
-/// The value in a LinkADRReq that keeps the current TXPower or data rate (LoRaWAN 1.0.4 §5.3).
+/// In a LinkADRReq, a TXPower or data rate of 15 tells the device to keep its current setting
+/// (LoRaWAN 1.0.4 §5.3).
 pub const LINK_ADR_KEEP: u8 = 0x0F;
 
 /// The content of a LinkADRReq: data rate, power, channels and number of transmissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LinkAdrReq {
-    /// Data rate index, 0..=15. From LoRaWAN 1.0.4 on, data rate 15 keeps the current data rate.
+    /// Data rate index, 0..=15. In LoRaWAN 1.0.4 and later, the value 15 tells the device to keep
+    /// its current data rate.
     pub data_rate: u8,
-    /// TXPower, an index into the region's power steps, 0..=15. From LoRaWAN 1.0.4 on, a TXPower of
-    /// 15 keeps the current power.
+    /// TXPower, an index into the region's power steps, 0..=15. In LoRaWAN 1.0.4 and later, the
+    /// value 15 tells the device to keep its current transmit power.
     pub tx_power: u8,
-    /// ChMask: one bit for each channel, or for each group of channels.
+    /// ChMask: each bit enables one channel or one group of channels, depending on ChMaskCntl.
     pub ch_mask: u16,
-    /// ChMaskCntl, 0..=7: selects the channels that the bits of `ch_mask` stand for. Each region
-    /// gives the ChMaskCntl values its own meaning.
+    /// ChMaskCntl, 0..=7: selects which channels the bits of `ch_mask` refer to. The meaning of
+    /// each ChMaskCntl value depends on the region.
     pub ch_mask_cntl: u8,
-    /// NbTrans: number of times that the device sends each unconfirmed uplink, 1..=15; 0 keeps the
-    /// current number.
+    /// NbTrans: how many times the device transmits each unconfirmed uplink, 1..=15. The value 0
+    /// leaves the device's NbTrans unchanged.
     pub nb_trans: u8,
 }
 
-/// A MAC command that the network sends to a device. The suffixes `..Ans` and `..Conf` mark
-/// downlink commands that answer a device. The suffix `..Req` marks downlink commands that ask the
-/// device to do something. The comment of each variant begins with the command's identifier (CID).
+/// A MAC command that the network sends to a device. Variants with the suffix `Ans` or `Conf` are
+/// responses to a command from the device. Variants with the suffix `Req` are requests from the
+/// network to the device. The comment of each variant begins with the command's identifier (CID).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DownlinkMacCommand {
-    /// CID 0x01: answers the ResetInd of a restarted 1.1 device.
+    /// CID 0x01: acknowledges the ResetInd that a LoRaWAN 1.1 device sends after a restart.
     ResetConf {
         /// Minor version of LoRaWAN 1.x in use, 0..=15.
         minor: u8,
@@ -47,9 +49,9 @@ pub enum DownlinkMacCommand {
     },
     /// CID 0x03: sets the device's data rate, power, channels and number of transmissions.
     LinkAdrReq(LinkAdrReq),
-    /// CID 0x04: limits the share of time in which the device is allowed to send.
+    /// CID 0x04: limits the device's transmit duty cycle.
     DutyCycleReq {
-        /// Exponent n, 0..=15: the device is allowed to send for at most 1 / 2^n of the time.
+        /// Exponent n, 0..=15: the device's maximum duty cycle is 1 / 2^n.
         max_duty_cycle: u8,
     },
     /// CID 0x05: sets the data rate offset of RX1, and the data rate and frequency of RX2.
@@ -79,17 +81,17 @@ pub enum DownlinkMacCommand {
         /// Seconds from the end of an uplink to RX1, 0..=15; both 0 and 1 mean one second.
         delay: u8,
     },
-    /// CID 0x09: sets the dwell-time limits and the highest radiated power.
+    /// CID 0x09: sets the dwell-time limits and the maximum EIRP.
     TxParamSetupReq {
-        /// Whether downlinks are limited to 400 ms.
+        /// Whether the dwell time of downlinks is limited to 400 ms.
         downlink_dwell_time: bool,
-        /// Whether uplinks are limited to 400 ms.
+        /// Whether the dwell time of uplinks is limited to 400 ms.
         uplink_dwell_time: bool,
-        /// Highest radiated power, as an index 0..=15 into the table of the specification: 8, 10,
-        /// 12, 13, 14, 16, 18, 20, 21, 24, 26, 27, 29, 30, 33, 36 dBm.
+        /// Maximum EIRP, as an index 0..=15 into this table from the specification: 8, 10, 12, 13,
+        /// 14, 16, 18, 20, 21, 24, 26, 27, 29, 30, 33, 36 dBm.
         max_eirp_index: u8,
     },
-    /// CID 0x0A: sets another RX1 frequency for one uplink channel.
+    /// CID 0x0A: changes the RX1 frequency that is associated with one uplink channel.
     DlChannelReq {
         /// Index of the uplink channel.
         ch_index: u8,
@@ -108,8 +110,7 @@ pub enum DownlinkMacCommand {
         /// Exponent n, 0..=15: ADR_ACK_DELAY is 2^n.
         delay_exp: u8,
     },
-    /// CID 0x0D: tells the device the time at the end of the uplink that contained the
-    /// DeviceTimeReq.
+    /// CID 0x0D: answers a DeviceTimeReq with the GPS time at which the requesting uplink ended.
     DeviceTimeAns {
         /// Whole seconds since the GPS epoch.
         gps_seconds: u32,
@@ -119,8 +120,8 @@ pub enum DownlinkMacCommand {
     /// CID 0x0E: asks the device to send a rejoin-request. The device does not answer a
     /// ForceRejoinReq.
     ForceRejoinReq {
-        /// Exponent n, 0..=7: the device repeats its rejoin-request after 32 x 2^n seconds plus up
-        /// to 32 random seconds.
+        /// The delay between rejoin-requests is 32 x 2^`period` seconds, plus a random delay of up
+        /// to 32 seconds. The range is 0..=7.
         period: u8,
         /// Number of times that the device repeats the rejoin-request, 0..=7.
         max_retries: u8,
@@ -129,11 +130,13 @@ pub enum DownlinkMacCommand {
         /// Data rate index of the rejoin-request, 0..=15.
         data_rate: u8,
     },
-    /// CID 0x0F: sets how often the device sends rejoin-requests by itself.
+    /// CID 0x0F: sets how often the device sends periodic rejoin-requests.
     RejoinParamSetupReq {
-        /// Exponent n, 0..=15: the device sends a rejoin-request at least every 2^(n+10) seconds.
+        /// The device lets at most 2^(`max_time_n` + 10) seconds pass between rejoin-requests. The
+        /// range is 0..=15.
         max_time_n: u8,
-        /// Exponent n, 0..=15: the device sends a rejoin-request at least every 2^(n+4) uplinks.
+        /// The device sends at most 2^(`max_count_n` + 4) uplinks between rejoin-requests. The
+        /// range is 0..=15.
         max_count_n: u8,
     },
     /// CID 0x10: answers a PingSlotInfoReq.
@@ -145,11 +148,11 @@ pub enum DownlinkMacCommand {
         /// Data rate index of the ping slots, 0..=15.
         data_rate: u8,
     },
-    /// CID 0x12, deprecated: tells the device when the next beacon comes.
+    /// CID 0x12, deprecated: tells the device when the next beacon will be sent.
     BeaconTimingAns {
-        /// The time until the next beacon is between `delay` and `delay + 1` times 30 ms.
+        /// The time until the next beacon, in units of 30 ms, rounded down.
         delay: u16,
-        /// Index of the channel on which the next beacon comes.
+        /// Index of the channel on which the next beacon will be sent.
         channel: u8,
     },
     /// CID 0x13: sets the frequency of class B beacons.
@@ -159,10 +162,10 @@ pub enum DownlinkMacCommand {
     },
     /// CID 0x20: confirms the class that a 1.1 device has reported.
     DeviceModeConf {
-        /// The class in which the device now works.
+        /// The device class, echoed back from the device's DeviceModeInd.
         mode: DeviceMode,
     },
-    /// CID 0x40: sets how a relay listens.
+    /// CID 0x40: configures how a LoRaWAN relay listens for end devices.
     RelayConfReq(RelayConf),
     /// CID 0x41: sets how an end device uses a relay.
     EndDeviceConfReq(EndDeviceConf),
@@ -170,15 +173,16 @@ pub enum DownlinkMacCommand {
     FilterListReq(FilterRule),
     /// CID 0x43: adds or changes an end device that a relay serves.
     UpdateUplinkListReq(UplinkListEntry),
-    /// CID 0x44: removes an entry from a relay's list of end devices, or asks for its counter.
+    /// CID 0x44: reads the wake-on-radio frame counter that a relay has stored for an end device.
+    /// The command can also remove the device from the relay's list.
     CtrlUplinkListReq {
-        /// Index of the entry, 0..=15.
+        /// Index of the end device in the relay's list, 0..=15.
         index: u8,
-        /// Whether the relay must delete the entry. If the value is false, the command only asks
-        /// for the entry's counter.
+        /// If true, the relay removes the end device from its list. If false, the relay keeps the
+        /// end device in its list, and just reports the device's wake-on-radio frame counter.
         remove: bool,
     },
-    /// CID 0x45: limits how much a relay forwards.
+    /// CID 0x45: limits how many messages a LoRaWAN relay forwards.
     ConfigureFwdLimitReq(ForwardLimits),
 }
 
@@ -301,10 +305,10 @@ impl LinkAdrReq {
 }
 
 impl DownlinkMacCommand {
-    /// Makes a DeviceTimeAns with the time `time`, rounded down to 1/256 of a second.
+    /// Builds a DeviceTimeAns for the given time, rounded down to 1/256 of a second.
     ///
-    /// The 32-bit field for the seconds overflows in the year 2116. For a time after the year 2116,
-    /// the function uses the highest value of the field.
+    /// The 32-bit seconds field overflows in the year 2116. If `time` is too large for the seconds
+    /// field, the function uses the field's maximum value.
     pub fn device_time(time: GpsTime) -> Self {
         let micros = time.as_micros();
         match u32::try_from(micros / 1_000_000) {
@@ -317,8 +321,8 @@ impl DownlinkMacCommand {
         }
     }
 
-    /// Makes a MAC command from its payload of one byte. Call this only for commands with a payload
-    /// of one byte.
+    /// Decodes a MAC command from a one-byte payload. The caller must pass the CID of a command
+    /// whose payload is one byte long.
     const fn of_byte(cid: u8, byte: u8) -> Self {
         match cid {
             0x01 => Self::ResetConf { minor: byte & 0x0F },
@@ -336,7 +340,7 @@ impl DownlinkMacCommand {
         }
     }
 
-    /// Makes a MAC command from its payload of two bytes: LinkCheckAns or ForceRejoinReq.
+    /// Decodes a MAC command with a two-byte payload: LinkCheckAns or ForceRejoinReq.
     const fn of_two(cid: u8, low: u8, high: u8) -> Self {
         match cid {
             0x02 => Self::LinkCheckAns { margin_db: low, gateway_count: high },
@@ -349,7 +353,7 @@ impl DownlinkMacCommand {
         }
     }
 
-    /// Makes a MAC command from its payload of three bytes: BeaconTimingAns or BeaconFreqReq.
+    /// Decodes a MAC command with a three-byte payload: BeaconTimingAns or BeaconFreqReq.
     fn of_three(cid: u8, payload: [u8; 3]) -> Self {
         let [low, high, channel] = payload;
         match cid {
@@ -358,8 +362,8 @@ impl DownlinkMacCommand {
         }
     }
 
-    /// Makes a MAC command from its payload of four bytes: LinkADRReq, RXParamSetupReq,
-    /// DlChannelReq or PingSlotChannelReq.
+    /// Decodes a MAC command with a four-byte payload: LinkADRReq, RXParamSetupReq, DlChannelReq or
+    /// PingSlotChannelReq.
     fn of_four(cid: u8, [a, b, c, d]: [u8; 4]) -> Self {
         match cid {
             0x03 => Self::LinkAdrReq(LinkAdrReq {

@@ -16,8 +16,8 @@ fn read_all<C: MacCommand>(block: &[u8]) -> (Vec<C>, Option<MacCommandError>) {
     (commands, None)
 }
 
-/// Payload lengths of all MAC commands in bytes, from the tables of the specifications: (CID,
-/// uplink, downlink).
+/// The payload length of every MAC command, as given in the specifications. Each row contains the
+/// CID, the uplink length and the downlink length, with lengths in bytes.
 const LENGTHS: [(u8, Option<usize>, Option<usize>); 26] = [
     (0x01, Some(1), Some(1)),
     (0x02, Some(0), Some(2)),
@@ -118,7 +118,8 @@ fn device_time_is_seconds_and_256ths() {
     );
 }
 
-/// The expected bytes of the relay commands come from a manual calculation with the bit tables.
+/// The expected bytes were worked out by hand from the field layouts in the LoRaWAN relay
+/// specification.
 #[test]
 fn relay_fields_lie_where_the_tables_say() {
     let second_channel =
@@ -160,7 +161,8 @@ fn relay_fields_lie_where_the_tables_say() {
     );
 }
 
-/// Generates a block of known MAC commands with arbitrary payloads, RFU bits included.
+/// Generates a sequence of MAC commands with known CIDs. The payload bytes are random, so RFU bits
+/// might be set.
 fn block(down: bool) -> impl Strategy<Value = Vec<u8>> {
     let known: Vec<(u8, usize)> = LENGTHS
         .iter()
@@ -177,9 +179,10 @@ fn block(down: bool) -> impl Strategy<Value = Vec<u8>> {
     })
 }
 
-/// Decodes `block`, encodes the commands, and decodes the result again. The encoded bytes can
-/// differ from `block` in the RFU bits. The encoded block must have the same length as `block`, and
-/// contain the same commands. Encoding the commands twice must give the same bytes.
+/// Checks that the MAC commands in `block` survive a round trip through the decoder and the
+/// encoder. The re-encoded bytes can differ from the input, because the encoder sets all RFU bits
+/// to 0. The re-encoded bytes must have the same length as the input, and contain the same
+/// commands. Encoding the commands twice must give the same bytes.
 fn check_block<C: MacCommand + PartialEq + core::fmt::Debug>(block: &[u8]) {
     let (commands, error) = read_all::<C>(block);
     assert_eq!(error, None);

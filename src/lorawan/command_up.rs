@@ -4,13 +4,13 @@
 use crate::command::{DeviceMode, MacCommand, MacCommandError, bit, byte_of, take};
 use crate::relay::NewEndDevice;
 
-/// A MAC command that a device sends to the network. The suffix `..Ans` marks uplink commands that
-/// answer a request of the network. The suffixes `..Req` and `..Ind` mark commands that a device
-/// sends on its own initiative. The comment of each variant begins with the command's identifier
-/// (CID).
+/// A MAC command that a device sends to the network. Variants whose names end in `..Ans` are
+/// responses to a request from the network. Variants whose names end in `..Req` or `..Ind` are
+/// commands that a device sends on its own initiative. The comment of each variant begins with the
+/// command's identifier (CID).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UplinkMacCommand {
-    /// CID 0x01: an ABP device of LoRaWAN 1.1 has restarted.
+    /// CID 0x01: a LoRaWAN 1.1 ABP device reports that it has restarted.
     ResetInd {
         /// Minor version of LoRaWAN 1.x that the device supports, 0..=15.
         minor: u8,
@@ -23,7 +23,7 @@ pub enum UplinkMacCommand {
         ch_mask_ack: bool,
         /// Whether the device accepts the data rate.
         data_rate_ack: bool,
-        /// Whether the device accepts the power.
+        /// Whether the device accepts the transmit power.
         tx_power_ack: bool,
     },
     /// CID 0x04: answers a DutyCycleReq.
@@ -42,7 +42,7 @@ pub enum UplinkMacCommand {
     DevStatusAns {
         /// Battery level: 0 for external power, 1 (empty) to 254 (full), 255 if unknown.
         battery: u8,
-        /// SNR in dB at which the device received the last DevStatusReq. The encoder limits the SNR
+        /// SNR in dB at which the device received the last DevStatusReq. The encoder clamps the SNR
         /// to -32..=31 dB.
         margin_db: i8,
     },
@@ -66,23 +66,24 @@ pub enum UplinkMacCommand {
         /// Whether the uplink channel exists on the device.
         uplink_freq_exists: bool,
     },
-    /// CID 0x0B: an OTAA device of LoRaWAN 1.1 now uses its new session.
+    /// CID 0x0B: a LoRaWAN 1.1 OTAA device confirms that it has switched to its new session keys.
     RekeyInd {
         /// Minor version of LoRaWAN 1.x that the device supports, 0..=15.
         minor: u8,
     },
     /// CID 0x0C: answers an ADRParamSetupReq.
     AdrParamSetupAns,
-    /// CID 0x0D: the device asks for the time at the end of this uplink.
+    /// CID 0x0D: the device requests the current GPS time. The network responds with the time at
+    /// which this uplink ended.
     DeviceTimeReq,
     /// CID 0x0F: answers a RejoinParamSetupReq.
     RejoinParamSetupAns {
-        /// Whether the device accepts the time limit for rejoin-requests.
+        /// Whether the device accepts the maximum time between rejoin-requests.
         time_ok: bool,
     },
-    /// CID 0x10: the device reports how often it listens in class B.
+    /// CID 0x10: the device reports how often it opens a class B ping slot.
     PingSlotInfoReq {
-        /// Exponent n, 0..=7: the device has a ping slot every 2^n seconds.
+        /// Exponent n, 0..=7: the device opens a ping slot every 2^n seconds.
         periodicity: u8,
     },
     /// CID 0x11: answers a PingSlotChannelReq.
@@ -92,7 +93,7 @@ pub enum UplinkMacCommand {
         /// Whether the device accepts the data rate of the ping slots.
         data_rate_ok: bool,
     },
-    /// CID 0x12, deprecated: the device asks when the next beacon comes.
+    /// CID 0x12, deprecated: the device asks when the next beacon will be sent.
     BeaconTimingReq,
     /// CID 0x13: answers a BeaconFreqReq.
     BeaconFreqAns {
@@ -108,16 +109,18 @@ pub enum UplinkMacCommand {
     RelayConfAns {
         /// Whether the relay accepts the frequency of the second wake-on-radio channel.
         second_channel_freq_ack: bool,
-        /// Whether the relay accepts the frequency offset for acknowledgements on the second
-        /// wake-on-radio channel.
+        /// Whether the relay accepts the frequency offset of the second wake-on-radio channel. The
+        /// relay sends its acknowledgements at this offset from the channel's frequency.
         second_channel_ack_offset_ack: bool,
         /// Whether the relay accepts the data rate of the second wake-on-radio channel.
         second_channel_dr_ack: bool,
-        /// Whether the relay accepts the index of the second wake-on-radio channel.
+        /// Whether the relay accepts the requested SecondChIdx value, which enables or disables the
+        /// second wake-on-radio channel.
         second_channel_index_ack: bool,
-        /// Whether the relay accepts the index of the default wake-on-radio channel.
+        /// Whether the relay accepts the requested index of the default wake-on-radio channel.
         default_channel_index_ack: bool,
-        /// Whether the relay accepts the interval at which it shall listen.
+        /// Whether the relay accepts the requested interval between channel activity scans (CAD
+        /// periodicity).
         cad_periodicity_ack: bool,
     },
     /// CID 0x41: answers an EndDeviceConfReq.
@@ -126,32 +129,34 @@ pub enum UplinkMacCommand {
         second_channel_freq_ack: bool,
         /// Whether the end device accepts the data rate of the second wake-on-radio channel.
         second_channel_dr_ack: bool,
-        /// Whether the end device accepts the index of the second wake-on-radio channel.
+        /// Whether the end device accepts the requested SecondChIdx value, which enables or
+        /// disables the second wake-on-radio channel.
         second_channel_index_ack: bool,
-        /// Whether the end device accepts the `backoff` of the request.
+        /// Whether the end device accepts the requested backoff value. The backoff determines when
+        /// the device bypasses the relay and sends an uplink directly.
         backoff_ack: bool,
     },
     /// CID 0x42: answers a FilterListReq.
     FilterListAns {
-        /// Whether the relay knows the action of the rule.
+        /// Whether the relay accepts the action field of the FilterListReq.
         action_ack: bool,
-        /// Whether the relay accepts the length of the rule.
+        /// Whether the length field of the FilterListReq is valid.
         len_ack: bool,
-        /// Whether the new rule agrees with the relay's other rules.
+        /// Whether the new join-request filter rule is consistent with the relay's other rules.
         combined_rules_ack: bool,
     },
     /// CID 0x43: answers an UpdateUplinkListReq.
     UpdateUplinkListAns,
     /// CID 0x44: answers a CtrlUplinkListReq.
     CtrlUplinkListAns {
-        /// Whether the relay's list has the requested entry.
+        /// Whether the relay's list of end devices has an entry at the requested index.
         index_ack: bool,
-        /// Wake-on-radio counter of the requested entry.
+        /// The end device's frame counter for wake-on-radio frames (WFCnt), as stored by the relay.
         wfcnt: u32,
     },
     /// CID 0x45: answers a ConfigureFwdLimitReq.
     ConfigureFwdLimitAns,
-    /// CID 0x46: a relay has heard an end device that it does not know.
+    /// CID 0x46: a relay reports that it has heard an unknown end device.
     NotifyNewEndDeviceReq(NewEndDevice),
 }
 
@@ -163,8 +168,8 @@ impl MacCommand for UplinkMacCommand {
         match cid {
             0x06 => {
                 let ([battery, margin], rest) = take(cid, after)?;
-                // The margin is a signed number of six bits. The two shifts extend the sign of the
-                // margin to eight bits.
+                // The margin is a signed 6-bit number. The two shifts sign-extend the margin to
+                // eight bits.
                 let margin_db = (margin << 2).cast_signed() >> 2;
                 Ok((Self::DevStatusAns { battery, margin_db }, rest))
             }
@@ -235,8 +240,8 @@ impl MacCommand for UplinkMacCommand {
 }
 
 impl UplinkMacCommand {
-    /// Makes a MAC command that has no payload; `None` if the identifier belongs to no such
-    /// command.
+    /// Decodes a MAC command that has no payload. Returns `None` if the command has a payload or is
+    /// unknown.
     const fn bare(cid: u8) -> Option<Self> {
         Some(match cid {
             0x02 => Self::LinkCheckReq,
@@ -252,8 +257,8 @@ impl UplinkMacCommand {
         })
     }
 
-    /// Makes a MAC command from its payload of one byte; `None` if the identifier belongs to no
-    /// such command.
+    /// Decodes a MAC command with a one-byte payload. Returns `None` if the command has a different
+    /// payload length or is unknown.
     const fn of_byte(cid: u8, byte: u8) -> Option<Self> {
         Some(match cid {
             0x01 => Self::ResetInd { minor: byte & 0x0F },
@@ -306,7 +311,8 @@ impl UplinkMacCommand {
         })
     }
 
-    /// The payload byte of a MAC command with one byte of payload; 0 for all other commands.
+    /// Encodes the command's one-byte payload. Returns 0 if the command's payload has any other
+    /// length.
     fn to_byte(self) -> u8 {
         match self {
             Self::ResetInd { minor } | Self::RekeyInd { minor } => minor & 0x0F,

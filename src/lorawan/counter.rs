@@ -1,18 +1,20 @@
-//! The microsecond counter of a gateway's concentrator. A server sees this counter only in uplinks,
-//! and with some delay.
+//! The microsecond counter of a gateway's concentrator. A network server sees the concentrator's
+//! counter only in uplinks, which arrive with some delay.
 //!
-//! The concentrator's counter has 32 bits and wraps every 71.6 minutes. The counter begins at 0
-//! whenever the packet forwarder starts (Lora-net/lora_gateway, libloragw/src/loragw_hal.c,
-//! `lgw_start`; Lora-net/sx1302_hal, libloragw/src/loragw_sx1302.c).
+//! The concentrator's counter is 32 bits wide and wraps around every 71.6 minutes. The
+//! concentrator's counter restarts from 0 whenever the packet forwarder starts. Source:
+//! Lora-net/lora_gateway, libloragw/src/loragw_hal.c, `lgw_start`; Lora-net/sx1302_hal,
+//! libloragw/src/loragw_sx1302.c.
 
 use clock::Instant;
 
-/// Largest expected variation of the delay between gateway and server, in microseconds. If the
-/// counter is more than one second below its expected value, the concentrator may have restarted.
+/// Maximum expected jitter in the delay between gateway and server, in microseconds. If the
+/// concentrator's counter is more than one second behind its expected value, the concentrator might
+/// have restarted.
 const JITTER_US: u32 = 1_000_000;
 
-/// The concentrator's counter at the end of an uplink, and the time at which that uplink reached
-/// the server.
+/// The concentrator's timestamp for an uplink, paired with the time at which that uplink reached
+/// the server. The concentrator takes this timestamp when it finishes receiving the uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CounterSight {
     /// Value of the concentrator's counter (`tmst`), in microseconds.
@@ -23,13 +25,16 @@ pub struct CounterSight {
 
 impl CounterSight {
     /// Returns whether the concentrator has restarted between two uplinks. The caller can pass the
-    /// two uplinks in any order.
+    /// two uplinks in either order.
     ///
-    /// A restart sets the concentrator's counter to 0. A counter below its expected value is a sign
-    /// of a restart, but a delayed uplink has the same effect. The function therefore also checks
-    /// an upper limit: after a restart, the counter cannot exceed the number of microseconds since
-    /// the first uplink. Without a restart, the counter is usually above this limit. A wrap of the
-    /// counter does not count as a restart.
+    /// A restart resets the concentrator's counter to 0. If the concentrator restarts between two
+    /// uplinks, the second uplink's `tmst` is therefore lower than expected. However, a network
+    /// delay has the same symptom: the uplink arrives late, so the server expects a higher `tmst`
+    /// than the uplink carries. To tell a restart from a network delay, the function treats `tmst`
+    /// as the concentrator's uptime. The function reports a restart only if the second uplink's
+    /// `tmst` is small enough for the concentrator to have booted after the first uplink. For
+    /// example, if two uplinks arrive 10 s apart, a concentrator that restarted between them has
+    /// been up for at most 10 s. A counter wraparound is not reported as a restart.
     #[must_use]
     pub fn is_across_restart(self, other: Self) -> bool {
         let (first, last) = if self.at <= other.at { (self, other) } else { (other, self) };

@@ -1,5 +1,5 @@
-//! AES-128, AES-CMAC, and the MIC and the encryption of data frames. The functions take frames as
-//! plain bytes, and do not read the fields of a frame.
+//! Implements AES-128 and AES-CMAC, and uses them to sign and encrypt data frames. The functions
+//! take frames as plain bytes, and do not read the fields of a frame.
 //!
 //! Source: LoRaWAN 1.0.4 §4.3.3 and §4.4, LoRaWAN 1.1 §4.3.1.6, §4.3.3, §4.4, RFC 4493.
 
@@ -35,7 +35,8 @@ impl Direction {
     }
 }
 
-/// An expanded AES-128 key. Store the expanded key if many frames use it.
+/// An AES-128 key with precomputed round keys. Reuse one `Aes` value for many frames, so that the
+/// round keys are computed only once.
 ///
 /// The key is never printed, and its round keys are wiped when it is dropped. An expanded key takes
 /// about 180 bytes.
@@ -70,8 +71,9 @@ impl Aes {
         [a, b, c, d]
     }
 
-    /// Encrypts `blocks` in place, each block of 16 bytes separately. A device decrypts a
-    /// join-accept with AES encryption, because the server encrypts it with AES decryption.
+    /// Encrypts `blocks` in place, each block of 16 bytes separately. In LoRaWAN, the network
+    /// encrypts a join-accept with the AES decrypt operation. AES encryption undoes AES decryption,
+    /// so a device calls this function to read a join-accept.
     ///
     /// An incomplete block at the end stays unchanged.
     pub(crate) fn encrypt_blocks(&self, blocks: &mut [u8]) {
@@ -93,9 +95,10 @@ impl From<&Key> for Aes {
     }
 }
 
-/// Decrypts `blocks` in place, each block of 16 bytes separately. A server encrypts a join-accept
-/// with AES decryption. A device reads a join-accept with AES encryption, and needs no AES
-/// decryption (LoRaWAN 1.0.4 §6.2.6).
+/// Decrypts `blocks` in place, each block of 16 bytes separately. The server uses this function to
+/// encode a join-accept, because LoRaWAN specifies AES decryption instead of encryption for that
+/// step. A device thus decodes a join-accept with AES encryption, and does not need to implement
+/// AES decryption (LoRaWAN 1.0.4 §6.2.6).
 pub(crate) fn decrypt_blocks(key: &Key, blocks: &mut [u8]) {
     let cipher = Aes128Dec::new(&Array::from(*key.expose()));
     for chunk in blocks.as_chunks_mut::<BLOCK>().0 {
@@ -110,8 +113,8 @@ pub fn mic_eq(a: Mic, b: Mic) -> bool {
     a.iter().zip(b).fold(0, |differences, (x, y)| differences | (x ^ y)) == 0
 }
 
-/// Builds the AES block B0, B1 or Ai of the specification, for the MIC or the encryption of a data
-/// frame.
+/// Builds an AES input block for a data frame. The specification calls these blocks B0 and B1 (for
+/// the MIC) and Ai (for encryption).
 fn data_block(
     tag: u8,
     own: [u8; 4],
@@ -134,12 +137,12 @@ fn length_byte(message: &[u8]) -> u8 {
     u8::try_from(message.len()).unwrap_or(u8::MAX)
 }
 
-/// The values that the MIC of a 1.1 data frame covers in addition to the frame. The MIC of a 1.0.x
-/// data frame covers only the frame.
+/// The extra inputs to the MIC of a LoRaWAN 1.1 data frame. The MIC of a LoRaWAN 1.0.x frame does
+/// not depend on this struct.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MicContext {
-    /// Low 16 bits of the frame counter that this frame's ACK bit confirms. The value must be 0 if
-    /// the ACK bit is not set.
+    /// ConfFCnt: the low 16 bits of the acknowledged frame's counter. ConfFCnt must be 0 if the ACK
+    /// bit is not set.
     pub conf_fcnt: u16,
     /// Data rate index of the uplink; unused for downlinks.
     pub tx_dr: u8,
@@ -217,11 +220,11 @@ pub fn apply_payload_cipher(
     }
 }
 
-/// The kind of frame counter that a frame of a 1.1 session uses. FOpts are encrypted differently
-/// for each kind of counter.
+/// Identifies which of the LoRaWAN 1.1 frame counters a frame uses. The FOpts encryption depends on
+/// whether the frame uses a network counter or the application counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FCntKind {
-    /// FCntUp, or NFCntDown for a downlink without FPort or with FPort 0.
+    /// FCntUp or NFCntDown. A downlink uses NFCntDown if its FPort is 0 or absent.
     Network,
     /// AFCntDown, for a downlink with FPort 1 or more.
     Application,

@@ -1,4 +1,4 @@
-//! Reads the fields of data frames without copying them, and writes data frames from plain values.
+//! Parses data frames without copying, and encodes data frames from plain values.
 //!
 //! Source: LoRaWAN 1.0.4 §4.3, 1.1 §4.3.
 
@@ -9,27 +9,29 @@ use crate::crypto::{
 };
 use crate::frame::{EncodeError, MIC_LEN, MType, PHY_PAYLOAD_LEN_MAX, ParseError};
 
-/// Maximum length of FOpts in bytes, because FCtrl has four bits for the length.
+/// Maximum length of FOpts in bytes, which follows from the 4-bit FOptsLen field in FCtrl.
 pub const F_OPTS_LEN_MAX: usize = 15;
 
 const FHDR_FIXED_LEN: usize = 7;
 const DATA_LEN_MIN: usize = 1 + FHDR_FIXED_LEN + MIC_LEN;
 
-/// The flags in the field FCtrl of a data frame. Some flags exist only in uplinks or only in
-/// downlinks. A flag that does not exist in the frame's direction is false after decoding, and is
-/// never encoded.
+/// The flags in a data frame's FCtrl field. Some flags exist only in uplinks or only in downlinks.
+/// A flag that does not apply to the frame's direction is decoded as false and ignored when
+/// encoding.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FCtrl {
-    /// In an uplink, ADR means that the network is allowed to set the data rate. In a downlink, ADR
-    /// means that the network does set the data rate.
+    /// In an uplink, the ADR bit means that the network is allowed to control the device's data
+    /// rate. In a downlink, the ADR bit means that the network is controlling the device's data
+    /// rate.
     pub adr: bool,
-    /// In an uplink, ADRACKReq means that the device asks for any downlink.
+    /// In an uplink, ADRACKReq means that the device is asking the network to respond with a
+    /// downlink of any kind.
     pub adr_ack_req: bool,
-    /// The frame acknowledges the last confirmed frame from the other side.
+    /// Whether the frame acknowledges the last confirmed frame that its sender received.
     pub ack: bool,
     /// In an uplink, the class B bit means that the device has switched to class B.
     pub class_b: bool,
-    /// In a downlink, FPending means that more downlinks wait for the device.
+    /// In a downlink, FPending means that more downlinks are queued for the device.
     pub f_pending: bool,
 }
 
@@ -59,22 +61,22 @@ impl FCtrl {
     }
 }
 
-/// A data frame as a view of the received bytes. The layout of the data frame has been checked, but
-/// the frame is neither authenticated nor decrypted.
+/// A parsed data frame that borrows from the received bytes. The frame's structure has been
+/// validated, but the frame has not been authenticated or decrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DataFrame<'a> {
     /// Whether the frame is an uplink or a downlink.
     pub direction: Direction,
     /// Whether the frame asks for an acknowledgement.
     pub confirmed: bool,
-    /// The device address in the frame, which several sessions can share.
+    /// The frame's DevAddr. Several sessions can share the same DevAddr.
     pub dev_addr: DevAddr,
     /// The flags of the frame.
     pub fctrl: FCtrl,
     /// The low 16 bits of the frame counter.
     pub fcnt: u16,
-    /// MAC commands in FOpts as they are sent: plaintext in 1.0.x, encrypted in 1.1. FOpts have at
-    /// most 15 bytes.
+    /// The MAC commands in FOpts, exactly as transmitted: plaintext in LoRaWAN 1.0.x, encrypted in
+    /// 1.1. FOpts is at most 15 bytes long.
     pub f_opts: &'a [u8],
     /// The FPort, if the frame has one. If the FPort is 0, the payload consists of MAC commands.
     pub f_port: Option<u8>,
@@ -185,7 +187,7 @@ impl<'a> DataFrame<'a> {
     }
 }
 
-/// A data frame to be sent, before its encryption.
+/// An outgoing data frame, before encryption.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataMessage<'a> {
     /// Whether the frame is an uplink or a downlink.
@@ -196,11 +198,11 @@ pub struct DataMessage<'a> {
     pub dev_addr: DevAddr,
     /// The flags of the frame.
     pub fctrl: FCtrl,
-    /// The frame counter with all 32 bits. A frame contains only the low 16 bits of the counter.
+    /// The full 32-bit frame counter. Only the low 16 bits of the frame counter are transmitted.
     pub fcnt: u32,
     /// Unencrypted MAC commands for FOpts, at most 15 bytes.
     pub f_opts: &'a [u8],
-    /// The FPort, which a frame with a payload must have.
+    /// The FPort, which is required if the frame has a payload.
     pub f_port: Option<u8>,
     /// The unencrypted payload. If the FPort is 0, the payload consists of MAC commands.
     pub payload: &'a [u8],
@@ -209,7 +211,7 @@ pub struct DataMessage<'a> {
 impl DataMessage<'_> {
     /// Encodes and encrypts the frame for a 1.0.x session, and returns its PHYPayload.
     ///
-    /// * Errors: [`EncodeError`], when the standard does not allow such a frame.
+    /// * Errors: [`EncodeError`] if the frame violates the LoRaWAN specification.
     pub fn encode_1_0(&self, nwk_s_key: &Aes, app_s_key: &Aes) -> Result<Vec<u8>, EncodeError> {
         let key = if self.f_port == Some(0) { nwk_s_key } else { app_s_key };
         let mut bytes = self.encode_unsigned(None, key)?;
@@ -221,7 +223,7 @@ impl DataMessage<'_> {
     /// Encodes and encrypts the frame for a 1.1 session, and returns its PHYPayload.
     ///
     /// * `context.conf_fcnt` is used only if the ACK bit is set.
-    /// * Errors: [`EncodeError`], when the standard does not allow such a frame.
+    /// * Errors: [`EncodeError`] if the frame violates the LoRaWAN specification.
     pub fn encode_1_1(
         &self,
         keys: &Ciphers1_1,
@@ -241,8 +243,8 @@ impl DataMessage<'_> {
         Ok(bytes)
     }
 
-    /// Encodes the frame without its MIC. If `f_opts_key` is given, the function encrypts FOpts
-    /// with it.
+    /// Encodes the frame without its MIC. If `f_opts_key` is `Some`, the function encrypts FOpts
+    /// with that key.
     fn encode_unsigned(
         &self,
         f_opts_key: Option<&Aes>,
@@ -287,12 +289,14 @@ impl DataMessage<'_> {
     }
 }
 
-/// The four keys of a 1.1 session, in expanded form.
+/// The four session keys of LoRaWAN 1.1, each as a ready-to-use AES cipher with a precomputed key
+/// schedule.
 #[derive(Clone, Debug)]
 pub struct Ciphers1_1 {
-    /// FNwkSIntKey, which makes half of the MIC of uplinks.
+    /// FNwkSIntKey, which is used to compute two of the four MIC bytes of an uplink.
     pub f_nwk_s_int_key: Aes,
-    /// SNwkSIntKey, which makes the other half of the MIC of uplinks, and the MIC of downlinks.
+    /// SNwkSIntKey, which is used to compute the whole MIC of a downlink and two of the four MIC
+    /// bytes of an uplink.
     pub s_nwk_s_int_key: Aes,
     /// NwkSEncKey, which encrypts FOpts and the payloads of FPort 0.
     pub nwk_s_enc_key: Aes,

@@ -1,6 +1,7 @@
-//! Derives session keys from root keys and nonces. Each session key is one AES block that is
-//! encrypted with a root key. The block contains a tag, the nonces and identifiers of the join, and
-//! zeros.
+//! Derives session keys from root keys and nonces. Each session key is computed by encrypting one
+//! 16-byte block with a root key, using AES. The plaintext block starts with a byte that identifies
+//! the key type. The rest of the block contains the nonces and identifiers from the join procedure,
+//! padded with zeros.
 //!
 //! Source: LoRaWAN 1.0.4 §6.2.6.1, 1.1 §6.1.1.3, §6.1.1.4, §6.2.5.
 
@@ -10,9 +11,9 @@ use crate::crypto::Aes;
 use crate::session::SessionKeys;
 use crate::{DevEui, DevNonce, JoinEui, JoinNonce, Key, NetId};
 
-/// Derives one key: encrypts a block that consists of `tag`, `parts` and zeros.
+/// Derives one key by encrypting an AES block that consists of `tag`, `parts` and zero padding.
 ///
-/// * `parts`: the variable content of the block, at most 15 bytes.
+/// * `parts`: the nonces and identifiers to concatenate, at most 15 bytes in total.
 fn derive(root: &Aes, tag: u8, parts: &[&[u8]]) -> Key {
     let mut block = [0; 16];
     block[0] = tag;
@@ -33,7 +34,7 @@ fn nonce_bytes(join_nonce: JoinNonce) -> [u8; 3] {
     [low, mid, high]
 }
 
-/// Derives the keys of a 1.0.x session. A 1.1 device also has a 1.0.x session if its network
+/// Derives the keys of a 1.0.x session. A 1.1 device falls back to a 1.0.x session if its network
 /// supports only 1.0.x (OptNeg 0).
 ///
 /// * `app_key`: the AppKey of a 1.0.x device, or the NwkKey of a 1.1 device.
@@ -81,8 +82,7 @@ pub fn derive_session_1_1(
     }
 }
 
-/// Derives JSIntKey, which makes the MIC of a rejoin-request of type 1 and of every 1.1
-/// join-accept.
+/// Derives JSIntKey, the key that signs type 1 rejoin-requests and all 1.1 join-accepts.
 pub fn derive_js_int_key(nwk_key: &Key, dev_eui: DevEui) -> Key {
     derive(&Aes::new(nwk_key), 0x06, &[&dev_eui.to_le_bytes()])
 }

@@ -1,25 +1,28 @@
-//! Reconstructs frame counters. Device and server count frames with 32 bits, but a frame contains
-//! only the low 16 bits.
+//! Reconstructs frame counters. The device and the server keep 32-bit frame counters, but a frame
+//! carries only the low 16 bits.
 
-/// The frame counter of a session has reached its end, and must not wrap (LoRaWAN 1.0.4 §4.3.1.5).
+/// The error for a session whose 32-bit frame counter is exhausted. A frame counter must not wrap
+/// around (LoRaWAN 1.0.4 §4.3.1.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("FCnt {wire} after {last} would pass the end of the 32-bit counter")]
 pub struct FCntExhausted {
     /// Highest frame counter accepted so far.
     pub last: u32,
-    /// The 16 bits of the counter in the frame.
+    /// The low 16 bits of the frame counter, as received in the frame.
     pub wire: u16,
 }
 
-/// Returns the two candidates for the 32-bit counter of a frame with this 16-bit FCnt. Only one of
-/// the two counters gives the correct MIC.
+/// Expands a frame's 16-bit FCnt to two possible 32-bit counters: one if the low 16 bits have not
+/// wrapped around, and one if they have. The caller finds the real frame counter by checking which
+/// value gives the correct MIC.
 ///
 /// * `last`: highest frame counter accepted so far; `None` before the first frame.
-/// * Returns both candidates. The first candidate has the upper 16 bits of `last`, and the second
-///   candidate is higher by 65,536. A frame whose correct counter is not above `last` is a
-///   repetition or a replay. If the second candidate does not fit into 32 bits, the function
-///   returns the first one twice.
-/// * Errors: [`FCntExhausted`], when a new frame would need a counter above 2^32 - 1.
+/// * Returns the possible frame counters in ascending order. The first value combines the upper 16
+///   bits of `last` with the 16 bits received in the frame. The second value is 65,536 higher. If
+///   the verified counter does not exceed the last accepted counter, the frame is a retransmission
+///   or a replay. If the second value would overflow a `u32`, both array elements hold the first
+///   value.
+/// * Errors: [`FCntExhausted`] if a new frame would need a counter above 2^32 - 1.
 /// * Source: LoRaWAN 1.0.4 §4.3.1.5.
 pub fn fcnt_candidates(last: Option<u32>, wire: u16) -> Result<[u32; 2], FCntExhausted> {
     let base = last.unwrap_or(0) & 0xFFFF_0000;

@@ -9,7 +9,8 @@ use crate::data::DataFrame;
 use crate::join::{EncryptedJoinAccept, JoinRequest};
 use crate::rejoin::RejoinRequest;
 
-/// Maximum length of a PHYPayload in bytes, because a LoRa radio has one byte for the length.
+/// Maximum length of a PHYPayload in bytes. The LoRa header stores the length in a single byte, so
+/// the length cannot exceed 255.
 pub const PHY_PAYLOAD_LEN_MAX: usize = 255;
 
 pub(crate) const MIC_LEN: usize = 4;
@@ -29,7 +30,7 @@ pub enum ParseError {
     /// The major version in MHDR is not LoRaWAN R1.
     #[error("major version {seen}, only 0 is LoRaWAN R1")]
     Major {
-        /// The two bits of the major version.
+        /// The value of the two-bit Major field in MHDR.
         seen: u8,
     },
     /// The length of the frame is impossible for its message type.
@@ -54,7 +55,7 @@ pub enum ParseError {
     /// The type of the rejoin-request is not 0, 1 or 2.
     #[error("rejoin type {seen} is not known")]
     RejoinType {
-        /// The type in the rejoin-request.
+        /// The value of the frame's RejoinType field.
         seen: u8,
     },
 }
@@ -76,7 +77,7 @@ pub enum MType {
     ConfirmedDataDown,
     /// Message type 6, an uplink that only LoRaWAN 1.1 has.
     RejoinRequest,
-    /// Message type 7, in either direction.
+    /// Message type 7, an uplink or downlink in a non-standard format.
     Proprietary,
 }
 
@@ -200,7 +201,7 @@ pub enum EncodeError {
     /// The frame is longer than any radio can send.
     #[error("{wanted} bytes, more than {PHY_PAYLOAD_LEN_MAX}")]
     TooLong {
-        /// Length that the frame would have, in bytes.
+        /// The length of the oversized frame, in bytes.
         wanted: usize,
     },
     /// The MAC commands do not fit into FOpts.
@@ -239,9 +240,9 @@ mod tests {
                 }
             }
         }
-        // Each message type has eight MHDR values, because three bits are RFU. The test fills each
-        // frame with copies of one byte: 0x00, 0x5A or 0xFF. Of the three values 0x00, 0x5A and
-        // 0xFF, only 0x00 is a valid type of a rejoin-request.
+        // The three RFU bits in MHDR can have any value, so eight different MHDR bytes encode each
+        // message type. The test fills each frame with copies of one byte: 0x00, 0x5A or 0xFF. Of
+        // the three values 0x00, 0x5A and 0xFF, only 0x00 is a valid type of a rejoin-request.
         assert_eq!(parsed[0], 8 * 3, "join-request has one length");
         assert_eq!(parsed[1], 8 * 3 * 2, "join-accept has two");
         assert_eq!(parsed[6], 8, "a rejoin-request of zeros is type 0");

@@ -1,19 +1,23 @@
-//! Converts frequencies to and from the 24-bit form that MAC commands and the CFList use.
+//! Converts frequencies to and from the 24-bit encoding that is used in MAC commands and in the
+//! CFList.
 
-/// Encoded frequencies from this value on are in units of 200 Hz, smaller ones in units of 100 Hz.
-/// No frequency is ambiguous, because no channel plan lies between 1.2 GHz and 2.4 GHz.
+/// An encoded frequency at or above this threshold is in units of 200 Hz; a smaller value is in
+/// units of 100 Hz. Frequencies from 2.4 GHz upwards use 200 Hz units, so they encode to 12,000,000
+/// or more. Frequencies below 1.2 GHz use 100 Hz units, so they encode to less than 12,000,000. No
+/// channel plan uses frequencies between 1.2 GHz and 2.4 GHz.
 const ISM2400_FROM: u32 = 12_000_000;
 const ISM2400_FROM_HZ: u32 = 2_400_000_000;
 
-/// Converts the 24 bits of a frequency to hertz. The unit of the 24 bits is 100 Hz, or 200 Hz for
-/// the 2.4 GHz channel plan.
+/// Converts a 24-bit encoded frequency to hertz. The encoded frequency is in units of 100 Hz, or
+/// 200 Hz for the 2.4 GHz channel plan.
 pub(crate) fn freq_from_bytes([low, mid, high]: [u8; 3]) -> u32 {
     let value = u32::from_le_bytes([low, mid, high, 0]);
     if value >= ISM2400_FROM { value * 200 } else { value * 100 }
 }
 
-/// Converts a frequency in hertz to its 24 bits, rounded down to the unit. If the frequency is too
-/// high for the unit, the function uses the highest possible value.
+/// Encodes a frequency in hertz as 24 bits, rounding down to a multiple of 100 Hz (200 Hz in the
+/// 2.4 GHz band). A frequency that the 24-bit encoding cannot represent is lowered to the nearest
+/// encodable frequency.
 pub(crate) fn freq_to_bytes(freq_hz: u32) -> [u8; 3] {
     let value = if freq_hz >= ISM2400_FROM_HZ {
         (freq_hz / 200).min(0x00FF_FFFF)

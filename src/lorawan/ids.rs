@@ -1,10 +1,11 @@
 //! Identifiers of devices, gateways and networks. An identifier is stored with the most significant
-//! byte first, as people write it. Frames contain the bytes of an identifier in reverse order.
+//! byte first, which is the order in which people write it. LoRaWAN frames carry identifiers with
+//! the least significant byte first.
 //!
-//! The parser accepts identifiers in the notations of labels, spreadsheets and C sources (see
-//! [`parse_hex`]). The output format of an identifier is lower-case hexadecimal without separators.
-//! Source: LoRaWAN 1.1 §6.1, TS2-1.1.0 §5; C forms: `lorawan_keys_example.h` of repository
-//! lnlp/LMIC-node, `se-identity.h` of ST's stack.
+//! The parser accepts identifiers as they appear on device labels, in spreadsheets and in C source
+//! code (see [`parse_hex`]). Identifiers are displayed as lower-case hexadecimal without
+//! separators. Source: LoRaWAN 1.1 §6.1, TS2-1.1.0 §5. The accepted C syntax is based on two
+//! headers: `lorawan_keys_example.h` in lnlp/LMIC-node, and `se-identity.h` in ST's LoRaWAN stack.
 
 use core::fmt;
 use core::str::FromStr;
@@ -12,34 +13,36 @@ use core::str::FromStr;
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// Maximum length of a text that is parsed as an identifier or key, in bytes. The limit is high
-/// enough for a key that is written as a C array with one byte per line.
+/// Maximum length of a string that is parsed as an identifier or a key, in bytes. 512 bytes is
+/// enough even for a key that is pasted as a C array with one element per line.
 const TEXT_LEN_MAX: usize = 512;
 
-/// The reasons why a text is not an identifier or a key.
+/// The errors that can occur when parsing an identifier or a key from a string.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseIdError {
-    /// The text has a character that is neither a hexadecimal digit nor a separator.
+    /// The string contains a character that is neither a hexadecimal digit nor a separator.
     #[error("`{0}` is not a hexadecimal digit")]
     Digit(char),
-    /// The text has the wrong number of hexadecimal digits.
+    /// The string contains the wrong number of hexadecimal digits.
     #[error("{seen} hexadecimal digits where {wanted} are needed{}", kind_of(*seen))]
     Length {
-        /// Number of digits in the text.
+        /// Number of digits in the string.
         seen: usize,
-        /// Number of digits that this kind of identifier has.
+        /// Number of digits that this kind of identifier requires.
         wanted: usize,
     },
-    /// The text is a list of numbers, and it is unclear whether they are decimal or hexadecimal.
+    /// The string is an ambiguous list of numbers: the parser cannot tell whether they are decimal
+    /// or hexadecimal.
     #[error("these numbers may be decimal or hexadecimal: write each byte as 0x..")]
     Base,
-    /// The text is far longer than any identifier or key.
+    /// The string is far longer than any identifier or key.
     #[error("{0} bytes of text are too many for an EUI, an address or a key")]
     TooLong(usize),
 }
 
-/// Returns the last part of an error message. The text names the kind of identifier or key that has
-/// this number of digits.
+/// Returns a hint to append to the error message about a wrong number of digits. The hint suggests
+/// what the user might have entered by mistake: for example, 8 digits look like a DevAddr, and 32
+/// digits look like a key.
 fn kind_of(digits: usize) -> &'static str {
     match digits {
         8 => ": this has the length of a DevAddr",
@@ -65,7 +68,7 @@ pub(crate) fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], ParseIdEr
     for word in text.split(is_separator).filter(is_digits) {
         let marked = ["0x", "0X", "x", "X"].iter().find_map(|mark| word.strip_prefix(mark));
         let word = marked.map_or(word, |word| word.trim_end_matches(['u', 'U', 'l', 'L']));
-        // A single digit after `0x`, as in `0x7`, stands for a whole byte.
+        // A single digit after `0x`, as in `0x7`, represents a whole byte.
         seen += usize::from(marked.is_some() && word.len() == 1);
         for character in word.chars() {
             let digit = character.to_digit(16).and_then(|digit| u8::try_from(digit).ok());
@@ -84,7 +87,7 @@ pub(crate) fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], ParseIdEr
     if seen == 2 * N { Ok(bytes) } else { Err(ParseIdError::Length { seen, wanted: 2 * N }) }
 }
 
-/// Returns whether this character can separate or surround the digits.
+/// Returns whether the character is allowed between or around the hexadecimal digits.
 fn is_separator(character: char) -> bool {
     let of_c = matches!(character, '{' | '}' | '[' | ']' | '(' | ')' | ',' | ';' | '\\');
     let quote = matches!(character, '"' | '\'' | '`' | '\u{2018}'..='\u{201f}');
@@ -101,27 +104,25 @@ macro_rules! identifier {
         pub struct $name([u8; $bytes]);
 
         impl $name {
-            /// Makes an identifier from its bytes in the order in which people write them, most
-            /// significant first.
+            /// Creates an identifier from big-endian bytes, the order in which people write
+            /// identifiers.
             pub const fn from_be_bytes(bytes: [u8; $bytes]) -> Self {
                 Self(bytes)
             }
 
-            /// Makes an identifier from its bytes in the order in which frames contain them, least
-            /// significant first.
+            /// Creates an identifier from little-endian bytes, the order used in LoRaWAN frames.
             pub fn from_le_bytes(mut bytes: [u8; $bytes]) -> Self {
                 bytes.reverse();
                 Self(bytes)
             }
 
-            /// The bytes of the identifier in the order in which people write them, most
-            /// significant first.
+            /// Returns the identifier as big-endian bytes, the order in which people write
+            /// identifiers.
             pub const fn to_be_bytes(self) -> [u8; $bytes] {
                 self.0
             }
 
-            /// The bytes of the identifier in the order in which frames contain them, least
-            /// significant first.
+            /// Returns the identifier as little-endian bytes, the order used in LoRaWAN frames.
             pub fn to_le_bytes(self) -> [u8; $bytes] {
                 let mut bytes = self.0;
                 bytes.reverse();
@@ -148,7 +149,7 @@ macro_rules! identifier {
             }
         }
 
-        /// The replicated log contains an identifier as a byte string, with the most significant
+        /// In the Raft log, an identifier is encoded as a byte string with the most significant
         /// byte first.
         impl<C> minicbor::Encode<C> for $name {
             fn encode<W: minicbor::encode::Write>(
@@ -191,7 +192,8 @@ identifier!(
     8
 );
 identifier!(
-    /// The EUI-64 of the join server that a device names in its join-request (AppEUI up to 1.0.3).
+    /// The EUI-64 that identifies the join server in a device's join-request (called AppEUI up to
+    /// LoRaWAN 1.0.3).
     JoinEui,
     8
 );
@@ -226,21 +228,21 @@ impl DevAddr {
         u32::from_be_bytes(self.0)
     }
 
-    /// Makes a device address from a number.
+    /// Creates a device address from a number.
     pub const fn from_u32(value: u32) -> Self {
         Self(value.to_be_bytes())
     }
 }
 
-/// The nonce in a join-request, which has 16 bits.
+/// The 16-bit nonce in a join-request.
 ///
-/// Up to LoRaWAN 1.0.3, devices choose their DevNonces at random. From LoRaWAN 1.0.4 on, devices
-/// increase the DevNonce with each join-request (LoRaWAN 1.0.4 §6.2.5).
+/// Up to LoRaWAN 1.0.3, devices choose their DevNonces at random. In LoRaWAN 1.0.4 and later,
+/// devices increment the DevNonce with each join-request (LoRaWAN 1.0.4 §6.2.5).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct DevNonce(#[n(0)] pub u16);
 
-/// The nonce in a join-accept, which has 24 bits (AppNonce up to LoRaWAN 1.0.3).
+/// The 24-bit nonce in a join-accept (called AppNonce up to LoRaWAN 1.0.3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct JoinNonce(#[n(0)] pub u32);

@@ -1,5 +1,5 @@
-//! Reads and writes the frames for activation over the air: join-request and join-accept of LoRaWAN
-//! 1.0.x and 1.1.
+//! Encodes and decodes the frames for over-the-air activation (OTAA): the join-request and the
+//! join-accept of LoRaWAN 1.0.x and 1.1.
 //!
 //! Source: LoRaWAN 1.0.4 §6.2, 1.1 §6.2; CFList: RP002-1.0.4 §2.
 
@@ -10,8 +10,7 @@ use crate::{DevAddr, DevEui, DevNonce, JoinEui, JoinNonce, Key, NetId};
 
 /// Number of channels that a CFList of type 0 can add.
 pub const CF_LIST_FREQUENCIES: usize = 5;
-/// Number of channel masks in a CFList of type 1. Each mask in the CFList stands for sixteen
-/// channels.
+/// Number of channel masks in a CFList of type 1. Each mask in the CFList covers sixteen channels.
 pub const CF_LIST_MASKS: usize = 6;
 
 const SHORT_LEN: usize = 12;
@@ -21,11 +20,12 @@ const CF_LIST_LEN: usize = 16;
 /// The fields of a join-request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JoinRequest {
-    /// The join server that the device names (AppEUI up to LoRaWAN 1.0.3).
+    /// The JoinEUI, which identifies the device's join server. Up to LoRaWAN 1.0.3, the JoinEUI was
+    /// called AppEUI.
     pub join_eui: JoinEui,
-    /// The device that sends the join-request.
+    /// The DevEUI of the device that sends the join-request.
     pub dev_eui: DevEui,
-    /// The DevNonce of the request, which the device must never use twice.
+    /// The join-request's DevNonce. A device must never reuse a DevNonce.
     pub dev_nonce: DevNonce,
 }
 
@@ -61,8 +61,8 @@ impl JoinRequest {
     }
 }
 
-/// The kind of request that a join-accept answers. The MIC of a 1.1 join-accept depends on the kind
-/// of the answered request.
+/// The kind of request that a join-accept answers. The request type is an input to the MIC of a
+/// LoRaWAN 1.1 join-accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum JoinReqType {
     /// A join-request (0xFF).
@@ -76,7 +76,7 @@ pub enum JoinReqType {
 }
 
 impl JoinReqType {
-    /// Returns the byte that stands for this kind of request in the MIC calculation.
+    /// Returns the JoinReqType byte that represents this request type in the MIC calculation.
     pub const fn to_byte(self) -> u8 {
         match self {
             Self::Join => 0xFF,
@@ -86,8 +86,8 @@ impl JoinReqType {
         }
     }
 
-    /// The kind of request for which `byte` stands in the MIC calculation; `None` for an undefined
-    /// byte.
+    /// Converts a JoinReqType byte, as used in the MIC calculation, to a request type. Returns
+    /// `None` if the value is undefined.
     pub const fn from_byte(byte: u8) -> Option<Self> {
         match byte {
             0xFF => Some(Self::Join),
@@ -99,19 +99,20 @@ impl JoinReqType {
     }
 }
 
-/// Fields of the request that the MIC of a 1.1 join-accept also covers.
+/// Extra inputs to the MIC of a LoRaWAN 1.1 join-accept. The values come from the join-request or
+/// rejoin-request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JoinContext {
     /// The kind of request that the join-accept answers.
     pub join_req_type: JoinReqType,
-    /// The join server of the device.
+    /// The JoinEUI of the device's join server.
     pub join_eui: JoinEui,
     /// The DevNonce of a join-request, or the RJcount0 or RJcount1 of a rejoin-request.
     pub dev_nonce: DevNonce,
 }
 
 impl JoinContext {
-    /// Returns the bytes that are put in front of a 1.1 join-accept to calculate its MIC.
+    /// Returns the bytes that are prepended to a LoRaWAN 1.1 join-accept when its MIC is computed.
     fn prefix(&self) -> [u8; 11] {
         let mut prefix = [0; 11];
         prefix[0] = self.join_req_type.to_byte();
@@ -121,14 +122,16 @@ impl JoinContext {
     }
 }
 
-/// The list of channels (CFList) that a join-accept gives to a device.
+/// The optional channel list (CFList) in a join-accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CfList {
-    /// CFList of type 0, for dynamic channel plans: frequencies in hertz of the channels that
-    /// follow the default ones. In a CFList, a frequency of 0 means no channel.
+    /// A type 0 CFList, used with dynamic channel plans. The list contains the frequencies, in
+    /// hertz, of the channels that follow the default channels. In a CFList, a frequency of 0 marks
+    /// an unused entry.
     Frequencies([u32; CF_LIST_FREQUENCIES]),
-    /// CFList of type 1, for fixed channel plans: masks that show which channels are on. Each mask
-    /// of a CFList has sixteen channels. Bit 0 of the first mask stands for channel 0.
+    /// A type 1 CFList, used with fixed channel plans. The list contains bit masks of the enabled
+    /// channels. Each mask in the CFList covers sixteen channels. Bit 0 of the first mask
+    /// corresponds to channel 0.
     ChannelMasks([u16; CF_LIST_MASKS]),
 }
 
@@ -176,7 +179,7 @@ impl CfList {
 /// The fields of a join-accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JoinAccept {
-    /// JoinNonce with 24 bits (AppNonce up to LoRaWAN 1.0.3).
+    /// The 24-bit JoinNonce (called AppNonce up to LoRaWAN 1.0.3).
     pub join_nonce: JoinNonce,
     /// Identifier of the network.
     pub net_id: NetId,
@@ -190,29 +193,29 @@ pub struct JoinAccept {
     pub rx2_dr: u8,
     /// Seconds from the end of an uplink to RX1, 0..=15; both 0 and 1 mean one second.
     pub rx_delay: u8,
-    /// The CFList: additional channels for dynamic channel plans, or the enabled channels for fixed
-    /// ones.
+    /// The CFList, which contains additional channels in a dynamic channel plan, or the enabled
+    /// channels in a fixed channel plan.
     pub cf_list: Option<CfList>,
 }
 
-/// The reasons why a decrypted join-accept is invalid. The join-accept was probably encrypted with
-/// another key.
+/// The reasons why a decrypted join-accept is invalid. The most likely cause is that the
+/// join-accept was decrypted with the wrong key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JoinAcceptError {
     /// The type of the CFList is neither 0 nor 1.
     #[error("CFList type {seen} is not known")]
     CfListType {
-        /// The unknown type of the CFList.
+        /// The unrecognised CFList type.
         seen: u8,
     },
 }
 
 impl JoinAccept {
-    /// Encodes and encrypts the join-accept for a 1.0.x device. The PHYPayload of a join-accept has
-    /// 17 bytes, or 33 with a CFList.
+    /// Encodes and encrypts the join-accept for a 1.0.x device. The PHYPayload of a join-accept is
+    /// 17 bytes long, or 33 bytes with a CFList.
     ///
-    /// * `key`: the AppKey of a 1.0.x device, or the NwkKey of a 1.1 device that gets a 1.0.x
-    ///   join-accept.
+    /// * `key`: the device's root key. Pass the AppKey for a 1.0.x device, and the NwkKey for a 1.1
+    ///   device.
     pub fn encode_1_0(&self, key: &Key) -> Vec<u8> {
         let mut bytes = self.encode_unsigned();
         let mic = Aes::new(key).mic(&[&bytes]);
@@ -221,11 +224,12 @@ impl JoinAccept {
         bytes
     }
 
-    /// Encodes and encrypts the join-accept for a 1.1 device. The PHYPayload of a join-accept has
-    /// 17 bytes, or 33 with a CFList.
+    /// Encodes and encrypts the join-accept for a 1.1 device. The PHYPayload of a join-accept is 17
+    /// bytes long, or 33 bytes with a CFList.
     ///
-    /// * `js_int_key`: the key that makes the MIC. `enc_key`: the key that encrypts the frame.
-    ///   `enc_key` is NwkKey after a join-request, and JSEncKey after a rejoin-request.
+    /// * `js_int_key`: the key that is used to compute the MIC. `enc_key`: the key that encrypts
+    ///   the frame. Pass NwkKey as `enc_key` when answering a join-request, and JSEncKey when
+    ///   answering a rejoin-request.
     pub fn encode_1_1(&self, js_int_key: &Key, enc_key: &Key, context: &JoinContext) -> Vec<u8> {
         let mut bytes = self.encode_unsigned();
         let mic = Aes::new(js_int_key).mic(&[&context.prefix(), &bytes]);
@@ -273,7 +277,7 @@ impl JoinAccept {
     }
 }
 
-/// An encrypted join-accept, as it is sent.
+/// An encrypted join-accept, as transmitted over the air.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EncryptedJoinAccept<'a> {
     bytes: &'a [u8],
@@ -287,11 +291,11 @@ impl<'a> EncryptedJoinAccept<'a> {
         }
     }
 
-    /// Decrypts the join-accept. A correct MIC of the decrypted join-accept is the only proof that
-    /// the key was right.
+    /// Decrypts the join-accept. Decrypting with the wrong key does not fail, so the caller must
+    /// verify the MIC of the result.
     ///
-    /// * `key`: after a join-request, the NwkKey (AppKey in 1.0.x); after a rejoin-request, the
-    ///   JSEncKey.
+    /// * `key`: the NwkKey (AppKey in 1.0.x) if the join-accept answers a join-request, or the
+    ///   JSEncKey if it answers a rejoin-request.
     pub fn decrypt(&self, key: &Aes) -> DecryptedJoinAccept {
         let mut bytes = [0; 1 + LONG_LEN + MIC_LEN];
         let len = self.bytes.len().min(bytes.len());
@@ -301,7 +305,7 @@ impl<'a> EncryptedJoinAccept<'a> {
     }
 }
 
-/// A decrypted join-accept whose MIC is not checked yet.
+/// A decrypted join-accept whose MIC has not been verified yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecryptedJoinAccept {
     bytes: [u8; 1 + LONG_LEN + MIC_LEN],
@@ -326,20 +330,22 @@ impl DecryptedJoinAccept {
         mic
     }
 
-    /// Returns whether the MIC was made with `key`, the AppKey of a 1.0.x device.
+    /// Verifies the MIC of a LoRaWAN 1.0.x join-accept. The argument `key` is the device's AppKey.
     pub fn verify_1_0(&self, key: &Aes) -> bool {
         mic_eq(self.mic(), key.mic(&[self.message()]))
     }
 
-    /// Returns whether the MIC was made with `js_int_key` and covers the request in `context`.
+    /// Verifies the MIC of a LoRaWAN 1.1 join-accept, using `js_int_key` and the request fields in
+    /// `context`.
     pub fn verify_1_1(&self, js_int_key: &Aes, context: &JoinContext) -> bool {
         mic_eq(self.mic(), js_int_key.mic(&[&context.prefix(), self.message()]))
     }
 
-    /// Returns the fields of the decrypted join-accept. Trust the returned fields only after
-    /// [`Self::verify_1_0`], or after [`Self::verify_1_1`] if `opt_neg` is set.
+    /// Returns the fields of the decrypted join-accept. Trust the returned fields only after the
+    /// MIC has been verified: with [`Self::verify_1_1`] if `opt_neg` is set, and otherwise with
+    /// [`Self::verify_1_0`].
     ///
-    /// * Errors: [`JoinAcceptError`], when the CFList has no known type.
+    /// * Errors: [`JoinAcceptError`] if the CFList type is unknown.
     pub fn fields(&self) -> Result<JoinAccept, JoinAcceptError> {
         JoinAccept::parse(self.plain())
     }

@@ -10,19 +10,20 @@ use crate::ids::{ParseIdError, parse_hex};
 /// An AES-128 key. The output of `Debug` does not contain the key, and the type has no `Display`.
 /// The memory of a key is wiped when the key is dropped.
 ///
-/// A key is read from a text with 32 hexadecimal digits. A key can be written in any notation that
-/// an identifier can have, for example as a C array.
+/// A key is parsed from a string of 32 hexadecimal digits. The parser accepts the same notations
+/// for keys as for EUIs, including C arrays.
 #[derive(Clone, PartialEq, Eq, Zeroize, ZeroizeOnDrop)]
 pub struct Key([u8; 16]);
 
 impl Key {
-    /// Makes a key from its bytes, in the order in which people write them.
+    /// Creates a key from its bytes, most significant byte first.
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(bytes)
     }
 
-    /// The secret bytes of the key, for encryption and for storing the key in encrypted form. Never
-    /// write the key's bytes to the log output.
+    /// Returns the secret bytes of the key. Call this method only if the raw key is essential, for
+    /// example to initialise a cipher or to encrypt the key for storage. Never write the key's
+    /// bytes to the log output.
     pub const fn expose(&self) -> &[u8; 16] {
         &self.0
     }

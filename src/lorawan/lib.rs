@@ -1,4 +1,4 @@
-//! The data of LoRaWAN as plain values: identifiers, keys, the PHYPayload codec, MAC commands,
+//! The basic LoRaWAN types and algorithms: identifiers, keys, the PHYPayload codec, MAC commands,
 //! cryptography and regional parameters. The crate also has the types [`Uplink`], [`Downlink`] and
 //! [`TxAck`]. The gateway protocols and the network server exchange frames as values of these
 //! types. This crate uses no socket, clock or random numbers, and keeps no state.

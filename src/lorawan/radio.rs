@@ -1,5 +1,5 @@
-//! The types with which the gateway protocols and the network server exchange frames. Every gateway
-//! protocol uses the same types for frames.
+//! The types that carry frames between the gateway protocol adapters and the network server. All
+//! gateway protocol adapters use the same frame types.
 
 use bytes::Bytes;
 use clock::{Duration, GpsTime, Instant, WallTime};
@@ -37,11 +37,11 @@ pub enum Modulation {
         #[n(1)]
         deviation_hz: u32,
     },
-    /// Long-range frequency hopping (LR-FHSS), which only uplinks use.
+    /// Long-range frequency hopping spread spectrum (LR-FHSS), which is used only for uplinks.
     #[n(2)]
     LrFhss {
-        /// Width of the channel within which the frame changes its frequency, in hertz: 137,000,
-        /// 336,000 or 1,523,000.
+        /// Width of the channel within which the transmission hops, in hertz: 137,000, 336,000 or
+        /// 1,523,000.
         #[n(0)]
         channel_width_hz: u32,
         /// Code rate of the LR-FHSS forward error correction.
@@ -80,7 +80,8 @@ pub enum CodeRate {
     Cr48,
 }
 
-/// What the gateway's radio reported about the PHY checksum of a frame.
+/// The result of the radio's PHY checksum (CRC) check on a received frame, as reported by the
+/// gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum CrcStatus {
@@ -95,46 +96,51 @@ pub enum CrcStatus {
     None,
 }
 
-/// One gateway's reception of a frame.
+/// A frame as received by one gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Uplink {
     /// The whole PHYPayload of the received frame.
     pub phy_payload: Bytes,
     /// The gateway that heard the frame.
     pub gateway: GatewayEui,
-    /// Time at which this node received the datagram with the frame, on the node's monotonic clock.
+    /// Time at which the frame arrived at this node, according to the node's monotonic clock.
     pub received_at: Instant,
-    /// Time of the reception on the gateway's own clock; `None` if the gateway did not report it.
+    /// Time at which the gateway received the frame, according to the gateway's own clock; `None`
+    /// if the gateway did not report a time.
     pub gateway_time: Option<WallTime>,
-    /// GPS time at which the gateway heard the frame; `None` if the gateway did not report it.
+    /// GPS time at which the gateway received the frame; `None` if the gateway did not report a GPS
+    /// time.
     pub gps_time: Option<GpsTime>,
     /// Frequency of the frame in hertz, as the gateway reports it.
     pub frequency_hz: u32,
     /// The modulation of the frame.
     pub modulation: Modulation,
-    /// Signal strength in dBm; `None` if the gateway did not report it.
+    /// Signal strength in dBm; `None` if the gateway did not report the RSSI.
     pub rssi_dbm: Option<i16>,
-    /// Signal-to-noise ratio in tenths of a decibel, 0 for FSK; `None` if the gateway did not
-    /// report it.
+    /// Signal-to-noise ratio in tenths of a decibel, or 0 for FSK; `None` if the gateway did not
+    /// report the SNR.
     pub snr_ddb: Option<i16>,
-    /// Number of the gateway's IF channel that received the frame.
+    /// Index of the IF channel on which the gateway received the frame.
     pub channel: u8,
-    /// Number of the gateway's RF chain that received the frame. A downlink can need another RF
-    /// chain: see [`Downlink::rf_chain`].
+    /// Index of the RF chain on which the gateway received the frame. Some RF chains can only
+    /// receive, so a downlink might need a different chain than the uplink; see
+    /// [`Downlink::rf_chain`].
     pub rf_chain: u8,
-    /// Number of the gateway's antenna that received the frame.
+    /// Index of the antenna on which the gateway received the frame.
     pub antenna: u8,
     /// Value of the concentrator's counter at the end of the frame, in microseconds. The
-    /// concentrator's counter wraps every 71.6 minutes. The network server needs the counter for
-    /// its calculations, so the counter has its own field and is not in `context`. `None` if the
-    /// gateway does not report its counter. If a gateway does not report its counter, it cannot
-    /// send downlinks in a receive window.
+    /// concentrator's counter wraps every 71.6 minutes. The concentrator timestamp has its own
+    /// field, outside the opaque `context` bytes, because the network server reads the timestamp.
+    /// `None` if the gateway does not report a concentrator timestamp. Without a concentrator
+    /// timestamp, the gateway cannot send downlinks in a receive window.
     pub tmst: Option<u32>,
     /// Result of the gateway's check of the PHY checksum.
     pub crc: CrcStatus,
-    /// Private data of the gateway protocol. An answer to this frame must contain the same data in
-    /// [`Downlink::context`]. Only the code of the gateway protocol reads the context. The context
-    /// has at most [`CONTEXT_LEN_MAX`] bytes, and is empty if the gateway protocol needs no data.
+    /// Opaque bytes that the gateway protocol adapter attaches to the uplink for its own use. A
+    /// downlink that responds to this uplink must copy the uplink's `context` bytes into
+    /// [`Downlink::context`]. Only the gateway protocol adapter interprets the `context` bytes. The
+    /// `context` field holds at most [`CONTEXT_LEN_MAX`] bytes, and is empty if the gateway
+    /// protocol needs no extra data.
     pub context: Bytes,
 }
 
@@ -143,10 +149,11 @@ pub struct Uplink {
 pub enum DownlinkTiming {
     /// The gateway sends the downlink as soon as it can.
     Immediately,
-    /// The gateway sends the downlink when the time `delay` has passed since the end of an uplink,
-    /// measured by the concentrator's counter.
+    /// The gateway transmits after a fixed delay, which starts at the end of an uplink. The gateway
+    /// times the downlink with its concentrator's counter.
     Delay {
-        /// The counter at the end of the uplink ([`Uplink::tmst`]), in microseconds.
+        /// The concentrator's counter value when the gateway finished receiving the uplink
+        /// ([`Uplink::tmst`]), in microseconds.
         tmst: u32,
         /// Time from the end of the uplink to the start of the downlink.
         delay: Duration,
@@ -155,11 +162,11 @@ pub enum DownlinkTiming {
     Gps(GpsTime),
 }
 
-/// A frame that one gateway shall send.
+/// A frame for one gateway to transmit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Downlink {
-    /// Identifies this transmission in the gateway's [`TxAck`]. No two downlinks that wait for an
-    /// answer of the same gateway have the same `downlink_id`.
+    /// Identifies this transmission in the gateway's [`TxAck`]. The `downlink_id` is unique among
+    /// the downlinks that are awaiting an acknowledgement from the same gateway.
     pub downlink_id: u32,
     /// The gateway that sends the frame.
     pub gateway: GatewayEui,
@@ -171,32 +178,33 @@ pub struct Downlink {
     pub frequency_hz: u32,
     /// The modulation of the downlink.
     pub modulation: Modulation,
-    /// Radiated power (EIRP) of the downlink in dBm. The value includes the antenna gain, which the
-    /// code of the gateway protocol subtracts later.
+    /// Radiated power (EIRP) of the downlink in dBm. The EIRP includes the antenna gain, which the
+    /// gateway protocol adapter subtracts later.
     pub eirp_dbm: i8,
-    /// Number of the gateway's RF chain that sends the frame.
+    /// Index of the RF chain on which the gateway sends the frame.
     pub rf_chain: u8,
-    /// Number of the gateway's antenna that sends the frame.
+    /// Index of the antenna on which the gateway sends the frame.
     pub antenna: u8,
-    /// The address of the device, which only traces use; `None` if the device has no address yet.
+    /// The device's DevAddr, or `None` if the device has no address yet. This field is used only
+    /// for tracing.
     pub dev_addr: Option<DevAddr>,
     /// The [`Uplink::context`] of the uplink that this downlink answers; empty if there is no such
     /// uplink.
     pub context: Bytes,
 }
 
-/// The outcome of a [`Downlink`]. The names of the outcomes are those of the Semtech protocol and
-/// of ChirpStack's `gw.proto`.
+/// The outcome of a [`Downlink`]. The variant names follow the Semtech UDP protocol and
+/// ChirpStack's `gw.proto`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum TxStatus {
     /// The gateway has accepted the frame.
     #[n(0)]
     Ok,
-    /// The gateway got the frame too late to send it in time.
+    /// The downlink reached the gateway too late to be sent on time.
     #[n(1)]
     TooLate,
-    /// The gateway got the frame too early, or the time of the frame has already passed. Some
+    /// The downlink reached the gateway too early, or its scheduled time has already passed. Some
     /// packet forwarders also report TOO_EARLY for a frame that arrives too late.
     #[n(2)]
     TooEarly,
@@ -212,21 +220,22 @@ pub enum TxStatus {
     /// The radio cannot send at this power.
     #[n(6)]
     TxPower,
-    /// The frame is due at a GPS time, but the gateway does not know the GPS time.
+    /// The downlink is scheduled for a GPS time, but the gateway is not synchronised to GPS.
     #[n(7)]
     GpsUnlocked,
     /// The gateway's queue of downlinks is full.
     #[n(8)]
     QueueFull,
-    /// The gateway reported any other error.
+    /// The gateway reported some other error.
     #[n(9)]
     InternalError,
 }
 
-/// A gateway's answer to a [`Downlink`].
+/// A gateway's response to a [`Downlink`]. The response reports whether the gateway accepted the
+/// downlink for transmission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxAck {
-    /// The gateway that answers.
+    /// The gateway that sent this acknowledgement.
     pub gateway: GatewayEui,
     /// The [`Downlink::downlink_id`] of the transmission.
     pub downlink_id: u32,

@@ -1,7 +1,7 @@
 //! Regional parameters: one table for each region, and functions that work on any of these tables.
 //!
-//! Each region consists only of data, in a table of type [`Region`]. No code depends on the name of
-//! a region, because all differences are in the tables. To add a region, write its table and list
+//! A [`Region`] table describes a region completely. No code branches on a region's name, because
+//! the tables capture every difference between regions. To add a region, write its table and list
 //! it in [`REGIONS`]. Source: RP002-1.0.4 §2 and §3.
 
 use clock::Duration;
@@ -11,29 +11,29 @@ use crate::{DevAddr, Direction, Modulation};
 
 /// Maximum difference in hertz between a channel's centre and the frequency that a gateway reports.
 ///
-/// The reported frequency is that of the gateway's radio, which tunes in steps of tens of hertz. In
-/// the example in Semtech's PROTOCOL.TXT (Lora-net/packet_forwarder), the reported frequency is 188
-/// Hz off the channel's centre. Channels are at least 100 kHz apart.
+/// A gateway reports the frequency that its radio is tuned to, and the radio tunes in steps of tens
+/// of hertz. In the example in Semtech's PROTOCOL.TXT (Lora-net/packet_forwarder), the reported
+/// frequency is 188 Hz off the channel's centre. Channels are at least 100 kHz apart.
 const OFF_CENTRE_MAX_HZ: u32 = 25_000;
 /// Time from the end of an uplink to RX1, unless the network sets another delay (RP002-1.0.4 §3.1).
 pub const RECEIVE_DELAY1: Duration = Duration::from_secs(1);
 /// Time from the end of a join-request to RX1.
 pub const JOIN_ACCEPT_DELAY1: Duration = Duration::from_secs(5);
-/// Time from the start of RX1 to the start of RX2, which is the same for all frames.
+/// Time from the start of RX1 to the start of RX2. This interval is the same for all frames.
 pub const RX2_AFTER_RX1: Duration = Duration::from_secs(1);
-/// Maximum step between the counters of two frames in LoRaWAN versions before 1.0.4.
+/// Maximum allowed gap between two successive frame counters in LoRaWAN versions before 1.0.4.
 pub const MAX_FCNT_GAP: u32 = 16_384;
-/// Length in bytes of an FHDR without FOpts, plus the FPort. A MACPayload also contains FHDR and
-/// FPort, so it is longer than its FRMPayload.
+/// Combined length in bytes of the FPort and an FHDR that has no FOpts. Subtracting this length
+/// from the maximum MACPayload length gives the maximum FRMPayload length.
 const HEADER_LEN: u8 = 8;
-/// Maximum length of a MACPayload that a repeater can forward, in bytes. The repeater needs the
-/// remaining bytes for its own header.
+/// Maximum length of a MACPayload that a repeater can forward, in bytes. A repeater adds a header
+/// when it forwards a frame, so the MACPayload must leave room for that header.
 const REPEATER_MAC_PAYLOAD_MAX: u8 = 230;
 
-/// All regions that Tern knows.
+/// All regions that Tern supports.
 pub const REGIONS: [&Region; 2] = [&crate::region_eu868::EU868, &crate::region_us915::US915];
 
-/// Tern knows no region with this name.
+/// The error returned when a name does not match any supported region.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("region `{0}` is not known; known are {known}", known = known_names())]
 pub struct UnknownRegion(pub String);
@@ -42,12 +42,12 @@ fn known_names() -> String {
     REGIONS.map(|region| region.name).join(", ")
 }
 
-/// A group of channels with equal distances and the same data rates.
+/// A group of evenly spaced channels that all support the same data rates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChannelBlock {
-    /// Centre of the first channel in hertz.
+    /// Centre frequency of the first channel, in hertz.
     pub first_hz: u32,
-    /// Distance between two neighbouring channels in hertz.
+    /// Spacing between adjacent channels, in hertz.
     pub step_hz: u32,
     /// Number of channels in the group.
     pub count: u8,
@@ -60,7 +60,7 @@ pub struct ChannelBlock {
 /// A channel of a region.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Channel {
-    /// Centre of the channel in hertz.
+    /// Centre frequency of the channel, in hertz.
     pub frequency_hz: u32,
     /// Lowest data rate index of the channel.
     pub min_dr: u8,
@@ -84,8 +84,9 @@ impl ChannelBlock {
 pub struct DataRate {
     /// The modulation of frames at this data rate.
     pub modulation: Modulation,
-    /// Longest MACPayload (M) in bytes: first without, then with the dwell-time limit of 400 ms. A
-    /// length of 0 forbids the data rate.
+    /// Maximum MACPayload length (M) in bytes. Element 0 applies without a dwell-time limit, and
+    /// element 1 applies under the 400 ms dwell-time limit. A maximum length of 0 means that the
+    /// data rate must not be used.
     pub max_mac_payload: [u8; 2],
     /// Whether a device is allowed to send at this data rate.
     pub up: bool,
@@ -98,37 +99,40 @@ pub struct DataRate {
 pub struct MaxPayload {
     /// Longest MACPayload (M), which consists of FHDR, FPort and FRMPayload.
     pub mac_payload: u8,
-    /// Longest FRMPayload (N) of a frame with FPort and without FOpts. Each byte of FOpts reduces
-    /// this length by one byte.
+    /// Longest FRMPayload (N) of a frame with FPort and without FOpts. Any bytes in FOpts reduce
+    /// the maximum FRMPayload length by the same amount.
     pub frm_payload: u8,
 }
 
-/// The rule for the frequency on which a device listens in RX1.
+/// Specifies how a device chooses its RX1 frequency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rx1Frequency {
     /// RX1 uses the frequency of the uplink.
     Uplink,
-    /// RX1 uses the downlink channel with the index of the uplink channel, modulo the number of
-    /// downlink channels.
+    /// RX1 uses a separate downlink channel. The downlink channel's index is the uplink channel's
+    /// index modulo the number of downlink channels.
     DownlinkChannel,
 }
 
-/// The meaning of the sixteen bits of ChMask for one value of ChMaskCntl.
+/// Specifies how a device interprets the sixteen ChMask bits. The meaning of the ChMask bits
+/// depends on the value of the ChMaskCntl field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChMaskCntl {
-    /// Each bit switches one channel on or off. Bit 0 belongs to the channel `first`.
+    /// Each bit switches one channel on or off. Bit 0 of ChMask controls the channel whose index is
+    /// `first`.
     Channels {
-        /// Index of the channel for bit 0.
+        /// Index of the channel that bit 0 of ChMask controls.
         first: u8,
     },
-    /// All channels are switched on, whatever the bits of ChMask are.
+    /// All channels are switched on, regardless of the bits in ChMask.
     AllOn,
-    /// Bit n switches a sub-band on or off: the narrow channels 8n to 8n + 7, and the wide channel
-    /// n. Wide channels are counted from 0.
+    /// Bit n of ChMask switches one sub-band on or off. Sub-band n consists of the 125 kHz channels
+    /// 8n to 8n + 7 and the nth 500 kHz channel, counting from 0.
     SubBands,
-    /// All narrow channels are switched on. Each bit of ChMask switches one wide channel on or off.
+    /// All 125 kHz channels are switched on. Each bit of ChMask switches one 500 kHz channel on or
+    /// off.
     NarrowOn,
-    /// All narrow channels are switched off. Each bit of ChMask switches one wide channel on or
+    /// All 125 kHz channels are switched off. Each bit of ChMask switches one 500 kHz channel on or
     /// off.
     NarrowOff,
     /// The region does not define this value of ChMaskCntl.
@@ -138,21 +142,22 @@ pub enum ChMaskCntl {
 /// The kind of CFList that a region uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CfListKind {
-    /// CFList of type 0, which contains the frequencies of additional channels. A region whose
-    /// CFList has type 0 also supports NewChannelReq.
+    /// CFList of type 0, which contains the frequencies of additional channels. Regions that use
+    /// the type 0 CFList also support the NewChannelReq command.
     Frequencies,
-    /// CFList of type 1, which shows the enabled channels of a fixed channel plan.
+    /// CFList of type 1, which contains bit masks of the enabled channels in a fixed channel plan.
     ChannelMasks,
 }
 
 /// A frequency range with its own limits for power and duty cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubBand {
-    /// Lower edge of the frequency range in hertz, included.
+    /// Lower edge of the frequency range in hertz, inclusive.
     pub from_hz: u32,
-    /// Upper edge of the frequency range in hertz, included.
+    /// Upper edge of the frequency range in hertz, inclusive.
     pub to_hz: u32,
-    /// Share of each hour in which a transmitter is allowed to send, in thousandths: 10 means 1 %.
+    /// Fraction of each hour during which a transmitter is allowed to send, in thousandths: 10
+    /// means 1 %.
     pub duty_cycle_permille: u16,
     /// Highest radiated power that is allowed, in hundredths of a dBm EIRP.
     pub max_eirp_cdbm: i16,
@@ -165,11 +170,11 @@ pub struct SubBand {
 pub struct ClassB {
     /// Data rate index of beacons, which is also the default for ping slots.
     pub data_rate: u8,
-    /// Frequencies of beacons in hertz. Consecutive beacons use the frequencies of the list one
-    /// after the other.
+    /// Frequencies of beacons in hertz. Successive beacons cycle through the listed frequencies in
+    /// order.
     pub beacon_hz: &'static [u32],
-    /// Frequencies of ping slots in hertz. The number of the last beacon and the DevAddr select one
-    /// of the ping slot frequencies.
+    /// Frequencies of ping slots in hertz. The sequence number of the latest beacon and the
+    /// device's DevAddr together determine which ping slot frequency is used.
     pub ping_slot_hz: &'static [u32],
     /// Length of a beacon in bytes.
     pub beacon_len: u8,
@@ -181,12 +186,12 @@ pub struct Region {
     /// The common name of the region, as it appears in the configuration and in the API.
     pub name: &'static str,
     /// Channels that every device has, in the order of their indices. In a fixed channel plan, the
-    /// wide channels come last.
+    /// 500 kHz channels come last.
     pub uplink: &'static [ChannelBlock],
     /// The downlink channels; empty if uplinks and downlinks share their channels.
     pub downlink: &'static [ChannelBlock],
-    /// Index of the first wide (500 kHz) channel of a fixed channel plan. If the region has no wide
-    /// channels, the value is the number of its channels.
+    /// Index of the first wide (500 kHz) channel of a fixed channel plan. If a region has no 500
+    /// kHz channels, `first_wide_channel` points just past the region's last uplink channel.
     pub first_wide_channel: u8,
     /// The meaning of each value of ChMaskCntl, 0 to 7.
     pub ch_mask_cntl: [ChMaskCntl; 8],
@@ -200,8 +205,9 @@ pub struct Region {
     pub adr_max_dr: u8,
     /// The rule for the frequency of RX1.
     pub rx1_frequency: Rx1Frequency,
-    /// Data rate indices of RX1. The outer index is the uplink's data rate, and the inner index is
-    /// RX1DROffset. The inner list is empty if no uplink can use the data rate.
+    /// The data rate that RX1 uses, as a lookup table. The outer index is the uplink's data rate,
+    /// and the inner index is RX1DROffset. The inner slice is empty for data rates that are not
+    /// valid for uplinks.
     pub rx1_dr: [&'static [u8]; 16],
     /// RX1 data rates under a dwell-time limit of 400 ms; `None` if they are the same as without
     /// the limit.
@@ -210,22 +216,24 @@ pub struct Region {
     pub rx2_frequency_hz: u32,
     /// Default data rate index of RX2.
     pub rx2_dr: u8,
-    /// Highest radiated power of a device in dBm EIRP, which is also its power at TXPower 0.
+    /// A device's maximum radiated power, in dBm EIRP. TXPower 0 selects this power.
     pub max_eirp_dbm: i8,
-    /// For each TXPower, the difference between `max_eirp_dbm` and the radiated power, in dB.
+    /// Power reduction in dB, indexed by TXPower. A device's radiated power is
+    /// `max_eirp_dbm - tx_power_steps_db[tx_power]`.
     pub tx_power_steps_db: &'static [u8],
-    /// Whether the region has the command TXParamSetupReq.
+    /// Whether the region supports the MAC command TXParamSetupReq.
     pub tx_param_setup: bool,
     /// The region's sub-bands, with their limits for power and duty cycle.
     pub sub_bands: &'static [SubBand],
-    /// Radiated power at which downlinks are sent outside the sub-bands, in dBm EIRP.
+    /// Default downlink power in dBm EIRP, used if no entry of `sub_bands` contains the downlink's
+    /// frequency.
     pub downlink_eirp_dbm: i8,
     /// The frequencies and the data rate of class B beacons and ping slots.
     pub class_b: ClassB,
 }
 
 impl Region {
-    /// Finds the region with this name, in upper or lower case.
+    /// Finds a region by name, ignoring case.
     ///
     /// * Errors: [`UnknownRegion`], whose text lists the known regions.
     pub fn from_name(name: &str) -> Result<&'static Self, UnknownRegion> {
@@ -241,7 +249,8 @@ impl Region {
         matches!(self.cf_list, CfListKind::ChannelMasks)
     }
 
-    /// The 3 to 96 channels that every device has, in the order of their indices.
+    /// Returns the default uplink channels that every device in the region has, ordered by index.
+    /// Depending on the region, there are between 3 and 96 such channels.
     pub fn uplink_channels(&self) -> impl Iterator<Item = Channel> {
         self.uplink.iter().flat_map(ChannelBlock::channels)
     }
@@ -259,10 +268,10 @@ impl Region {
 
     /// Finds the index of the uplink channel nearest to `frequency_hz`.
     ///
-    /// * `extra`: index and frequency in hertz of each channel that the device has in addition to
-    ///   those of the region.
-    /// * Returns `None` if the device has no channel near `frequency_hz` and thus cannot have sent
-    ///   the frame.
+    /// * `extra`: the device's channels beyond the region's defaults, each as an index and a
+    ///   frequency in hertz.
+    /// * Returns `None` if none of the device's channels is within 25 kHz of `frequency_hz`. The
+    ///   device cannot have transmitted on such a frequency.
     pub fn uplink_channel_index(
         &self,
         frequency_hz: u32,
@@ -274,7 +283,8 @@ impl Region {
     /// Finds the centre of the uplink channel nearest to `frequency_hz`, in hertz. If there is no
     /// channel near `frequency_hz`, the function returns `frequency_hz` unchanged.
     ///
-    /// * `extra`: as for [`Self::uplink_channel_index`].
+    /// * `extra`: the device's additional channels, in the same format as for
+    ///   [`Self::uplink_channel_index`].
     pub fn channel_centre(
         &self,
         frequency_hz: u32,
@@ -294,7 +304,8 @@ impl Region {
             .min_by_key(|(index, centre_hz)| (centre_hz.abs_diff(frequency_hz), *index))
     }
 
-    /// The data rate with the index `dr`; `None` if the region does not have it.
+    /// Returns the data rate with the index `dr`, or `None` if the region does not define that
+    /// index.
     pub fn data_rate(&self, dr: u8) -> Option<&DataRate> {
         self.data_rates.get(usize::from(dr))?.as_ref()
     }
@@ -304,7 +315,8 @@ impl Region {
         self.data_rate(dr).map(|rate| rate.modulation)
     }
 
-    /// Finds the index of the data rate that has this modulation in `direction`.
+    /// Finds the index of the data rate that uses `modulation` for frames in the given direction
+    /// (uplink or downlink).
     ///
     /// The function ignores code rate and frequency deviation, because gateways do not report them
     /// reliably.
@@ -321,9 +333,10 @@ impl Region {
             .find_map(|(dr, rate)| rate.as_ref().filter(|r| fits(r)).map(|_| dr))
     }
 
-    /// The longest payloads at the data rate index `dr`.
+    /// Returns the payload size limits for the data rate index `dr`.
     ///
-    /// * `dwell_time`: whether frames in this direction are limited to 400 ms.
+    /// * `dwell_time`: whether the 400 ms dwell-time limit applies to the frame's direction (uplink
+    ///   or downlink).
     /// * Returns `None` if the region does not define the data rate, or if the dwell-time limit
     ///   forbids it.
     pub fn max_payload(&self, dr: u8, dwell_time: bool) -> Option<MaxPayload> {
@@ -332,7 +345,7 @@ impl Region {
         Some(MaxPayload { mac_payload, frm_payload })
     }
 
-    /// The longest payloads at the data rate index `dr` for frames that a repeater can forward.
+    /// Returns the repeater-compatible payload size limits for the data rate index `dr`.
     pub fn max_payload_repeater(&self, dr: u8, dwell_time: bool) -> Option<MaxPayload> {
         let mac_payload =
             self.max_payload(dr, dwell_time)?.mac_payload.min(REPEATER_MAC_PAYLOAD_MAX);
@@ -341,8 +354,8 @@ impl Region {
 
     /// The frequency of RX1 after an uplink on `uplink_hz`, in hertz.
     ///
-    /// * The function ignores any DlChannelReq that has set another frequency for this device.
-    /// * Returns `None` if the channel plan is fixed and has no such uplink channel.
+    /// * The result does not account for a device-specific RX1 frequency set by DlChannelReq.
+    /// * Returns `None` if the channel plan is fixed and has no uplink channel at `uplink_hz`.
     pub fn rx1_frequency(&self, uplink_hz: u32) -> Option<u32> {
         match self.rx1_frequency {
             Rx1Frequency::Uplink => Some(self.channel_centre(uplink_hz, [])),
@@ -358,7 +371,7 @@ impl Region {
 
     /// The data rate index of RX1 after an uplink with the data rate index `uplink_dr`.
     ///
-    /// * `dwell_time`: whether downlinks are limited to 400 ms.
+    /// * `dwell_time`: whether the 400 ms dwell-time limit applies to downlinks.
     /// * Returns `None` if the region does not define the data rate or the offset.
     pub fn rx1_dr(&self, uplink_dr: u8, rx1_dr_offset: u8, dwell_time: bool) -> Option<u8> {
         let table = match &self.rx1_dr_dwell {
@@ -385,10 +398,10 @@ impl Region {
         self.max_eirp_dbm.checked_sub_unsigned(*step)
     }
 
-    /// Builds the CFList that tells a device its channels.
+    /// Builds the CFList that tells a device which channels to use.
     ///
-    /// * `extra_hz`: for dynamic channel plans, frequencies in hertz of at most five channels that
-    ///   follow the default ones.
+    /// * `extra_hz`: the frequencies in hertz of up to five channels to add after the default
+    ///   channels. Only dynamic channel plans use this argument.
     /// * `enabled`: for fixed channel plans, the indices of the enabled channels.
     /// * Returns `None` if the list would be empty.
     pub fn cf_list(
@@ -416,27 +429,28 @@ impl Region {
         }
     }
 
-    /// Frequency in hertz of the beacon at `beacon_time`, which is in GPS seconds and a multiple of
-    /// 128.
+    /// Returns the frequency in hertz of the beacon sent at `beacon_time`. The beacon time is given
+    /// in GPS seconds and is a multiple of 128.
     pub fn beacon_frequency(&self, beacon_time: u32) -> u32 {
         in_turn(self.class_b.beacon_hz, beacon_time / 128)
     }
 
-    /// Frequency in hertz of a device's ping slots in the period after the beacon at `beacon_time`.
+    /// Returns a device's ping slot frequency in hertz. `beacon_time` is the start of the beacon
+    /// period, in GPS seconds.
     pub fn ping_slot_frequency(&self, dev_addr: DevAddr, beacon_time: u32) -> u32 {
         in_turn(self.class_b.ping_slot_hz, dev_addr.to_u32().wrapping_add(beacon_time / 128))
     }
 }
 
-/// Returns the element of `frequencies` at the index `turn` modulo the length of the list. If the
-/// list is empty, the function returns 0, but no region has an empty list of frequencies.
+/// Returns `frequencies[turn % frequencies.len()]`. Returns 0 Hz if `frequencies` is empty, which
+/// is never the case for the built-in region tables.
 fn in_turn(frequencies: &[u32], turn: u32) -> u32 {
     let count = u32::try_from(frequencies.len()).unwrap_or(u32::MAX);
     let number = turn.checked_rem(count).and_then(|number| usize::try_from(number).ok());
     number.and_then(|number| frequencies.get(number).copied()).unwrap_or(0)
 }
 
-/// Returns whether two frequencies in hertz are so close that they mean the same channel.
+/// Returns whether two frequencies in hertz are close enough to be treated as the same channel.
 pub const fn is_one_channel(a_hz: u32, b_hz: u32) -> bool {
     a_hz.abs_diff(b_hz) <= OFF_CENTRE_MAX_HZ
 }

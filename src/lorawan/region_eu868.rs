@@ -1,5 +1,5 @@
-//! Regional parameters of EU863-870. Source: RP002-1.0.4 §2.4; sub-bands: ERC Recommendation 70-03,
-//! as in The Things Stack.
+//! Regional parameters of EU863-870. Source: RP002-1.0.4 §2.4. The sub-bands come from ERC
+//! Recommendation 70-03, and match the sub-bands in The Things Stack.
 
 use crate::LrFhssCodeRate::{OneThird, TwoThirds};
 use crate::region::{CfListKind, ChMaskCntl, ChannelBlock, ClassB, Region, Rx1Frequency, SubBand};

@@ -1,4 +1,4 @@
-//! Short functions that build the data rates in a region's table.
+//! Helper functions that construct the data rate entries of a region's table.
 
 use crate::region::DataRate;
 use crate::{CodeRate, LrFhssCodeRate, Modulation};
@@ -11,7 +11,7 @@ pub(crate) const fn lora(spreading_factor: u8, bandwidth_khz: u32, max: u8) -> O
     Some(DataRate { modulation, max_mac_payload: [max, max], up: true, down: true })
 }
 
-/// Makes the FSK data rate of LoRaWAN, 50 kbit/s (RP002-1.0.4 §3.2.3).
+/// Returns the table entry for LoRaWAN's FSK data rate of 50 kbit/s (RP002-1.0.4 §3.2.3).
 pub(crate) const fn fsk50(max: u8) -> Option<DataRate> {
     let modulation = Modulation::Fsk { bitrate_bps: 50_000, deviation_hz: 25_000 };
     Some(DataRate { modulation, max_mac_payload: [max, max], up: true, down: true })
@@ -28,7 +28,7 @@ pub(crate) const fn lr_fhss(
     Some(DataRate { modulation, max_mac_payload: [max, max], up: true, down: false })
 }
 
-/// Restricts the data rate `rate` to uplinks.
+/// Returns a copy of `rate` that is marked as valid for uplinks only.
 pub(crate) const fn up(rate: Option<DataRate>) -> Option<DataRate> {
     match rate {
         Some(rate) => Some(DataRate { down: false, ..rate }),
@@ -36,7 +36,7 @@ pub(crate) const fn up(rate: Option<DataRate>) -> Option<DataRate> {
     }
 }
 
-/// Restricts the data rate `rate` to downlinks.
+/// Returns a copy of `rate` that is marked as valid for downlinks only.
 pub(crate) const fn down(rate: Option<DataRate>) -> Option<DataRate> {
     match rate {
         Some(rate) => Some(DataRate { up: false, ..rate }),

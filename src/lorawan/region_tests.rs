@@ -1,6 +1,7 @@
-//! Compares the region tables with those of The Things Stack (TTS) and ChirpStack (lrwn). The tests
-//! use only values in which TTS and lrwn agree with each other or with the specification. The tests
-//! treat two channel masks as equal if they enable the same channels.
+//! Compares Tern's region tables with the tables of The Things Stack (TTS) and of ChirpStack's
+//! LoRaWAN library, `lrwn`. A value from TTS or ChirpStack is used only if the two agree on it, or
+//! if the specification confirms it. The tests treat two channel masks as equal if they enable the
+//! same channels.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,9 @@ use serde_json::Value;
 
 use crate::*;
 
-/// Each row: region, its name in TTS, and the data rates for which lrwn has a wrong payload length.
+/// The regions to compare. Each tuple contains a region, the region's name in The Things Stack, and
+/// a list of data rates. For the listed data rates, ChirpStack's table gives an incorrect maximum
+/// payload length.
 const PEERS: [(&Region, &str, &[u8]); 2] =
     [(&EU868, "EU_863_870/RP002_V1_0_4", &[4]), (&US915, "US_902_928/RP002_V1_0_4", &[])];
 
@@ -23,8 +26,8 @@ fn tts(band: &str) -> Value {
     load("regions_tts.json")[band].clone()
 }
 
-/// The names of a modulation in TTS and in lrwn. TTS and lrwn use different notations for the code
-/// rate of LR-FHSS.
+/// Returns the two names of a modulation: first as The Things Stack writes it, then as ChirpStack
+/// does. The Things Stack and ChirpStack use different notations for the LR-FHSS code rate.
 fn names(modulation: Modulation) -> [String; 2] {
     match modulation {
         Modulation::Lora { spreading_factor, bandwidth_hz, .. } => {
@@ -203,8 +206,8 @@ fn an_uplink_frequency_names_its_channel() {
     assert_eq!(US915.uplink_channel_index(902_300_000, []), Some(0));
     assert_eq!(US915.uplink_channel_index(904_600_000, []), Some(65));
     assert_eq!(US915.uplink_channel_index(902_400_000, []), None);
-    // The frequency in a report is that of the gateway's radio, which is a little off the channel's
-    // centre.
+    // The frequency that a gateway reports is slightly off the channel's centre, because its radio
+    // tunes in discrete steps.
     assert_eq!(US915.uplink_channel_index(902_299_987, []), Some(0));
     assert_eq!(US915.uplink_channel_index(903_000_030, []), Some(64));
     assert_eq!(EU868.uplink_channel_index(867_099_976, extra), Some(3));
@@ -288,8 +291,9 @@ fn reserved_mask_values_are_refused() {
 }
 
 fn some_of(count: u8) -> impl Strategy<Value = BTreeSet<u8>> {
-    // If each channel is chosen at random, the set seldom contains all channels of a bank of
-    // sixteen. Half of the generated sets therefore consist of random ranges of channels.
+    // If each channel were picked at random, the test would rarely see a ChMask with all sixteen
+    // bits set. To cover ChMasks with all bits set, half of the test cases pick ranges of
+    // consecutive channels.
     let scattered = proptest::collection::btree_set(0..count, 0..=usize::from(count));
     let runs = proptest::collection::vec((0..count, 1..40_u8), 0..6).prop_map(move |runs| {
         runs.iter().flat_map(|(first, len)| *first..count.min(first.saturating_add(*len))).collect()

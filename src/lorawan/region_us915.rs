@@ -4,7 +4,7 @@ use crate::LrFhssCodeRate::{OneThird, TwoThirds};
 use crate::region::{CfListKind, ChMaskCntl, ChannelBlock, ClassB, Region, Rx1Frequency, SubBand};
 use crate::region_rate::{down, lora, lr_fhss, up};
 
-/// The frequencies of RX1, beacons and ping slots in hertz.
+/// The downlink frequencies, in hertz. RX1, beacons and ping slots all use these frequencies.
 const DOWNLINK_HZ: [u32; 8] = [
     923_300_000,
     923_900_000,
@@ -16,8 +16,8 @@ const DOWNLINK_HZ: [u32; 8] = [
     927_500_000,
 ];
 
-/// Radiated power of downlinks in dBm EIRP, below the sub-band's limit of 28.15 dBm. Common
-/// gateways support this power. Some packet forwarders refuse a power that is not in their table.
+/// Radiated power of downlinks, in dBm EIRP. The sub-band allows up to 28.15 dBm. Common gateways
+/// can transmit at 26 dBm. Some packet forwarders refuse a power that is not in their table.
 const DOWNLINK_EIRP_DBM: i8 = 26;
 
 /// The region from 902 to 928 MHz. US915 has 64 narrow and 8 wide uplink channels, and 8 wide
@@ -65,7 +65,8 @@ pub static US915: Region = Region {
         None,
         None,
     ],
-    // Devices alternate between join-requests at DR0 on a narrow channel and at DR4 on a wide one.
+    // A device sends its join-requests on narrow and wide channels in turn. Narrow channels use
+    // DR0, and wide channels use DR4.
     join_data_rates: &[0, 4],
     adr_max_dr: 3,
     rx1_frequency: Rx1Frequency::DownlinkChannel,

@@ -10,7 +10,8 @@ use crate::{DevEui, JoinEui, NetId};
 /// The fields of a rejoin-request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RejoinRequest {
-    /// Type 0: resets the context of the device, for handover roaming or after a lost session.
+    /// A type 0 rejoin-request resets the device's address, keys, counters and radio parameters. A
+    /// device sends this type for handover roaming, or after its session is lost.
     Type0 {
         /// The network that serves the device.
         net_id: NetId,
@@ -19,8 +20,8 @@ pub enum RejoinRequest {
         /// RJcount0: number of rejoin-requests of the types 0 and 2 since the last join.
         rj_count0: u16,
     },
-    /// Type 1: restores a lost session through the join server. Devices send rejoin-requests of
-    /// type 1 periodically.
+    /// A type 1 rejoin-request restores a lost session through the join server. Devices send
+    /// rejoin-requests of type 1 periodically.
     Type1 {
         /// The join server of the device.
         join_eui: JoinEui,
@@ -29,7 +30,7 @@ pub enum RejoinRequest {
         /// RJcount1: number of rejoin-requests of type 1 over the life of the device.
         rj_count1: u16,
     },
-    /// Type 2: changes the session keys, and nothing else.
+    /// A type 2 rejoin-request only renews the session keys.
     Type2 {
         /// The network that serves the device.
         net_id: NetId,
@@ -107,7 +108,8 @@ impl RejoinRequest {
     /// Encodes the rejoin-request. The PHYPayload of a rejoin-request has 19 bytes for the types 0
     /// and 2, and 24 bytes for type 1.
     ///
-    /// * `key`: SNwkSIntKey for the types 0 and 2, JSIntKey for type 1.
+    /// * `key`: the key that computes the MIC. Pass SNwkSIntKey for a rejoin-request of type 0 or
+    ///   2, and JSIntKey for type 1.
     pub fn encode(&self, key: &Aes) -> Vec<u8> {
         let mut bytes = vec![MType::RejoinRequest.to_mhdr(), self.kind()];
         match self {

@@ -1,17 +1,19 @@
-//! The contents of the longer MAC commands for relays (TS011-1.0.1 §11).
+//! Payloads of the longer MAC commands for LoRaWAN relays (TS011-1.0.1 §11).
 
 use crate::command::{MacCommandError, take};
 use crate::freq::{freq_from_bytes, freq_to_bytes};
 use crate::{DevAddr, Key};
 
-/// Maximum length of a rule in a relay's filter list, in bytes: a whole JoinEUI and a whole DevEUI.
+/// Maximum length in bytes of the EUI prefix in a relay's filter rule: a full JoinEUI plus a full
+/// DevEUI.
 pub const FILTER_EUI_LEN_MAX: usize = 16;
 
-/// The settings of the second wake-on-radio channel, which must be the same in relay and end
-/// device.
+/// The settings of the second wake-on-radio channel. The relay and the end device must use the same
+/// settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SecondChannel {
-    /// Frequency offset between a wake-on-radio frame and its acknowledgement, in steps, 0..=7.
+    /// Selects the frequency offset between a wake-on-radio frame and its acknowledgement. The
+    /// value is an index, 0..=7.
     pub ack_offset: u8,
     /// Data rate index of the second channel, 0..=15.
     pub data_rate: u8,
@@ -32,8 +34,9 @@ impl SecondChannel {
         }
     }
 
-    /// Encodes the nine bits of the second channel in two bytes of settings. The remaining seven
-    /// bits belong to other fields.
+    /// Packs `ack_offset`, `data_rate` and `index` into the low nine bits of the MAC command's
+    /// two-byte settings field. The upper seven bits of the settings field are left at zero for the
+    /// caller to fill in.
     const fn settings(&self) -> [u8; 2] {
         [
             self.ack_offset & 0x07 | (self.data_rate & 0x0F) << 3 | self.index << 7,
@@ -42,7 +45,7 @@ impl SecondChannel {
     }
 }
 
-/// The content of a RelayConfReq, which sets how a relay listens.
+/// The payload of a RelayConfReq, which configures how a relay listens for end devices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RelayConf {
     /// Whether the relay forwards any frames.
@@ -50,7 +53,7 @@ pub struct RelayConf {
     /// Interval at which the relay listens for wake-on-radio frames. The values 0..=5 mean 1 s, 500
     /// ms, 250 ms, 100 ms, 50 ms and 20 ms. The values 6 and 7 are reserved.
     pub cad_periodicity: u8,
-    /// Index of the default wake-on-radio channel that is used, 0 or 1.
+    /// Selects which default wake-on-radio channel the relay uses: 0 or 1.
     pub default_channel_index: u8,
     /// Settings of the second wake-on-radio channel.
     pub second_channel: SecondChannel,
@@ -78,31 +81,32 @@ impl RelayConf {
     }
 }
 
-/// Determines when an end device sends through a relay.
+/// The modes that control whether an end device sends its uplinks through a relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RelayActivation {
     /// The end device never sends through a relay.
     Disabled,
     /// The end device always sends through a relay.
     Enabled,
-    /// The end device uses a relay after several uplinks without an answer; see
-    /// `smart_enable_level`.
+    /// The end device switches to a relay after several unanswered uplinks; `smart_enable_level`
+    /// sets how many.
     Dynamic,
-    /// The end device decides by itself when to send through a relay.
+    /// The end device makes its own decision about when to send through a relay.
     EndDevice,
 }
 
-/// The content of an EndDeviceConfReq, which sets how an end device uses a relay.
+/// The payload of an EndDeviceConfReq, which configures how an end device uses a relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndDeviceConf {
-    /// Determines when the end device sends through the relay.
+    /// Selects when the end device uses the relay for its uplinks.
     pub activation: RelayActivation,
-    /// With [`RelayActivation::Dynamic`], the end device uses the relay after this number of
-    /// uplinks without an answer. The levels 0..=3 mean 8, 16, 32 and 64 uplinks.
+    /// In [`RelayActivation::Dynamic`] mode, selects how many uplinks must go unanswered before the
+    /// end device switches to the relay. The values 0..=3 select a threshold of 8, 16, 32 or 64
+    /// unanswered uplinks.
     pub smart_enable_level: u8,
-    /// After this number of uplinks without a wake-on-radio acknowledgement, 0..=63, the end device
-    /// sends one uplink without the relay. With a `backoff` of 0, the end device always uses the
-    /// relay.
+    /// If this many uplinks receive no wake-on-radio acknowledgement, the end device sends one
+    /// uplink directly, bypassing the relay. The range is 0..=63. With a `backoff` of 0, the end
+    /// device always uses the relay.
     pub backoff: u8,
     /// Settings of the second wake-on-radio channel.
     pub second_channel: SecondChannel,
@@ -132,34 +136,35 @@ impl EndDeviceConf {
     }
 }
 
-/// What a relay does with the join-requests that match a rule.
+/// The action that a relay takes on join-requests that match a filter rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FilterAction {
-    /// The relay removes the rule.
+    /// Removes the join-request filter rule at the given index.
     NoRule,
-    /// The relay forwards the join-requests.
+    /// The relay forwards join-requests that match the rule.
     Forward,
-    /// The relay drops the join-requests.
+    /// The relay drops join-requests that match the rule.
     Filter,
     /// A value that the specification reserves.
     Reserved,
 }
 
-/// The content of a FilterListReq: one rule for the JoinEUI and DevEUI of join-requests.
+/// The payload of a FilterListReq: one rule that tells a relay how to filter join-requests by
+/// JoinEUI and DevEUI.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FilterRule {
     /// Index of the rule, 0..=15. Rule 0 matches every join-request.
     pub index: u8,
-    /// What the relay does with matching join-requests.
+    /// Specifies what the relay does when a join-request matches this rule.
     pub action: FilterAction,
     eui: [u8; FILTER_EUI_LEN_MAX],
     eui_len: u8,
 }
 
 impl FilterRule {
-    /// Makes a rule for join-requests whose JoinEUI, followed by the DevEUI, starts with `eui`.
-    /// `eui`: the bytes in the usual written order. The function ignores the bytes of `eui` after
-    /// the sixteenth.
+    /// Creates a rule that matches a join-request if the concatenation of its JoinEUI and DevEUI
+    /// starts with `eui`. The bytes of `eui` are in the order in which EUIs are usually written,
+    /// most significant first. Only the first sixteen bytes of `eui` are used.
     pub fn new(index: u8, action: FilterAction, eui: &[u8]) -> Self {
         let mut kept = [0; FILTER_EUI_LEN_MAX];
         let mut eui_len = 0;
@@ -170,8 +175,9 @@ impl FilterRule {
         Self { index, action, eui: kept, eui_len }
     }
 
-    /// Returns the prefix that the EUIs in a join-request must have to match the rule: 0 to 16
-    /// bytes, most significant first.
+    /// Returns the rule's prefix, most significant byte first. The prefix is 0 to 16 bytes long,
+    /// because it can cover both the JoinEUI and the DevEUI. A join-request matches the rule if the
+    /// concatenation of its JoinEUI and DevEUI starts with this prefix.
     pub fn eui(&self) -> &[u8] {
         &self.eui[..usize::from(self.eui_len)]
     }
@@ -203,19 +209,22 @@ impl FilterRule {
     }
 }
 
-/// The content of an UpdateUplinkListReq: an end device that a relay serves.
+/// The payload of an UpdateUplinkListReq, which describes one end device whose uplinks a relay
+/// should forward.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UplinkListEntry {
     /// Index of the entry in the relay's list, 0..=15.
     pub index: u8,
-    /// Number of uplinks of the end device that the relay forwards in an hour, 0..=62; 63 means no
-    /// limit.
+    /// Number of uplinks per hour that the relay forwards for this end device, 0..=62. The value 63
+    /// means no limit.
     pub reload_rate: u8,
-    /// Size of the token bucket, 0..=3: 1, 2, 4 or 12 times the reload rate.
+    /// The relay limits this end device's uplinks with a token bucket, and this field selects the
+    /// bucket's size. The bucket holds 1 hour of tokens (code 0), 2 hours (code 1), 4 hours
+    /// (code 2) or 12 hours (code 3).
     pub bucket_size: u8,
     /// Address of the end device.
     pub dev_addr: DevAddr,
-    /// The wake-on-radio counter of the end device.
+    /// The end device's frame counter for wake-on-radio frames.
     pub wfcnt: u32,
     /// The end device's root key for wake-on-radio (RootWorSKey).
     pub root_wor_s_key: Key,
@@ -243,40 +252,44 @@ impl UplinkListEntry {
     }
 }
 
-/// What happens to a relay's token counters when its limits are set.
+/// Specifies how a relay resets its rate-limiting token buckets when it receives new forwarding
+/// limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResetLimitCounter {
-    /// Each token counter is set to 0.
+    /// The relay empties each of its rate-limiting token buckets.
     ToZero,
-    /// Each token counter is set to the reload rate of its limit.
+    /// The relay resets each token bucket so that it contains one hour's worth of tokens
+    /// (`reload_rate`).
     ToReloadRate,
-    /// The token buckets become full.
+    /// The relay fills each of its rate-limiting token buckets to capacity.
     ToMax,
-    /// The token counters stay as they are.
+    /// The relay leaves the number of tokens in each bucket unchanged.
     Keep,
 }
 
-/// The size and the reload rate of one token bucket of a relay.
+/// One rate limit of a relay, expressed as the size and refill rate of a token bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardLimit {
-    /// Number of tokens that the bucket gets in an hour, 0..=126; 127 means no limit.
+    /// Number of tokens added to the bucket per hour, 0..=126. The value 127 means no limit.
     pub reload_rate: u8,
-    /// Size of the token bucket, 0..=3: 1, 2, 4 or 12 times the reload rate.
+    /// A two-bit code that selects the size of the rate limiter's token bucket. The bucket holds 1
+    /// hour of tokens (code 0), 2 hours (code 1), 4 hours (code 2) or 12 hours (code 3).
     pub bucket_size: u8,
 }
 
-/// The content of a ConfigureFwdLimitReq, which limits how much a relay forwards.
+/// The payload of a ConfigureFwdLimitReq, which sets rate limits on the frames that a relay
+/// forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardLimits {
-    /// How the command changes the token counters of the relay.
+    /// Selects how a relay resets its token buckets when it receives new rate limits.
     pub reset: ResetLimitCounter,
-    /// Limit for forwarded join-requests.
+    /// Rate limit for the join-requests that the relay forwards.
     pub join_req: ForwardLimit,
-    /// Limit for the relay's own NotifyNewEndDeviceReq.
+    /// Rate limit for the NotifyNewEndDeviceReq commands that the relay itself sends.
     pub notify: ForwardLimit,
-    /// Limit for the forwarded uplinks of all end devices together.
+    /// Combined rate limit for the uplinks that the relay forwards from all end devices.
     pub global_uplink: ForwardLimit,
-    /// Limit for all forwarded frames together.
+    /// Overall rate limit for all frames that the relay forwards.
     pub overall: ForwardLimit,
 }
 
@@ -318,16 +331,16 @@ impl ForwardLimits {
     }
 }
 
-/// The content of a NotifyNewEndDeviceReq: a relay has heard an end device that it does not know.
+/// The payload of a NotifyNewEndDeviceReq, which a relay sends when it hears an unknown end device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NewEndDevice {
     /// Address of the unknown end device.
     pub dev_addr: DevAddr,
-    /// Signal-to-noise ratio of the wake-on-radio frame in dB. The encoder limits this
+    /// Signal-to-noise ratio of the wake-on-radio frame in dB. The encoder clamps the
     /// signal-to-noise ratio to -20..=11 dB.
     pub wor_snr_db: i8,
-    /// Signal strength of the wake-on-radio frame in dBm. The encoder limits this signal strength
-    /// to -142..=-15 dBm.
+    /// Signal strength of the wake-on-radio frame in dBm. The encoder clamps the signal strength to
+    /// -142..=-15 dBm.
     pub wor_rssi_dbm: i16,
 }
 

@@ -19,8 +19,8 @@ fn fctrl() -> impl Strategy<Value = FCtrl> {
     })
 }
 
-/// Generates random FOpts, FPort and payload that are valid together in one frame, with at most 242
-/// bytes in all.
+/// Generates a random but valid combination of FOpts, FPort and payload. FOpts and payload total at
+/// most 242 bytes.
 fn content() -> impl Strategy<Value = (Vec<u8>, Option<u8>, Vec<u8>)> {
     let bytes = |max| proptest::collection::vec(any::<u8>(), 0..=max);
     prop_oneof![

@@ -1,29 +1,30 @@
-//! The keys of one session of LoRaWAN 1.0.x or 1.1, with the functions that encrypt, verify and
-//! decrypt its frames.
+//! LoRaWAN 1.0.x and 1.1 session keys, and the functions that use them to encrypt, verify and
+//! decrypt frames.
 
 use crate::crypto::{Aes, MicContext};
 use crate::data::{Ciphers1_1, DataFrame, DataMessage};
 use crate::frame::EncodeError;
 use crate::keys::Key;
 
-/// The keys of one session of a device. The variant determines the LoRaWAN version whose formulas
-/// the session uses.
+/// The keys of one session of a device. The enum variant determines whether the session uses the
+/// LoRaWAN 1.0.x or 1.1 rules for encryption and MICs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SessionKeys {
     /// The keys of a LoRaWAN 1.0.x device, or of a 1.1 device on a network that supports only
     /// 1.0.x.
     V1_0 {
-        /// NwkSKey, which makes the MIC and encrypts the payloads of FPort 0.
+        /// NwkSKey, used to compute the MIC and to encrypt payloads on FPort 0.
         nwk_s_key: Key,
         /// AppSKey, which encrypts the payloads of all FPorts above 0.
         app_s_key: Key,
     },
     /// The keys for LoRaWAN 1.1.
     V1_1 {
-        /// FNwkSIntKey, which makes the half of the uplink MIC that the forwarding network checks.
+        /// FNwkSIntKey, which is used to compute one half of the uplink MIC. The forwarding network
+        /// server uses FNwkSIntKey to check its half of the uplink MIC.
         f_nwk_s_int_key: Key,
-        /// SNwkSIntKey, which makes the downlink MIC, and the half of the uplink MIC that the
-        /// serving network checks.
+        /// SNwkSIntKey, used to compute the downlink MIC. The serving network server also uses
+        /// SNwkSIntKey to check its half of the uplink MIC.
         s_nwk_s_int_key: Key,
         /// NwkSEncKey, which encrypts FOpts and the payloads of FPort 0.
         nwk_s_enc_key: Key,
@@ -32,20 +33,20 @@ pub enum SessionKeys {
     },
 }
 
-/// The keys of one session ([`SessionKeys`]), in expanded form. The expanded keys of a session take
-/// 360 to 720 bytes. If a session is used often, store its expanded keys instead of deriving them
-/// each time.
+/// A session's keys ([`SessionKeys`]) with their AES key schedules precomputed. The AES key
+/// schedules of one session occupy 360 to 720 bytes. For a frequently used session, cache this
+/// value instead of recomputing the AES key schedules for each frame.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "the common version stays off the heap")]
 pub enum SessionCiphers {
-    /// The expanded keys for LoRaWAN 1.0.x.
+    /// The precomputed AES key schedules for LoRaWAN 1.0.x.
     V1_0 {
-        /// NwkSKey, which makes the MIC and encrypts the payloads of FPort 0.
+        /// NwkSKey, used to compute the MIC and to encrypt payloads on FPort 0.
         nwk_s_key: Aes,
         /// AppSKey, which encrypts the payloads of all FPorts above 0.
         app_s_key: Aes,
     },
-    /// The expanded keys for LoRaWAN 1.1.
+    /// The precomputed AES key schedules for LoRaWAN 1.1.
     V1_1(Box<Ciphers1_1>),
 }
 
@@ -59,7 +60,7 @@ pub struct OpenedData {
 }
 
 impl SessionCiphers {
-    /// Prepares the session's AES keys for repeated use.
+    /// Precomputes the AES key schedule of each session key, for repeated use.
     pub fn new(keys: &SessionKeys) -> Self {
         match keys {
             SessionKeys::V1_0 { nwk_s_key, app_s_key } => {
@@ -79,7 +80,8 @@ impl SessionCiphers {
     /// Returns whether the MIC of `frame` is correct for this session and for the frame counter
     /// `fcnt`.
     ///
-    /// * `context`: values that a 1.1 MIC covers in addition to the frame; ignored for 1.0.x.
+    /// * `context`: the values outside the frame that a LoRaWAN 1.1 MIC also covers. LoRaWAN 1.0.x
+    ///   sessions ignore this argument.
     pub fn verify(&self, frame: &DataFrame<'_>, fcnt: u32, context: MicContext) -> bool {
         match self {
             Self::V1_0 { nwk_s_key, .. } => frame.verify_1_0(nwk_s_key, fcnt),
@@ -89,7 +91,7 @@ impl SessionCiphers {
         }
     }
 
-    /// Decrypts `frame`. Before decryption, call [`Self::verify`] with the same `fcnt`.
+    /// Decrypts `frame`. Check the MIC first by calling [`Self::verify`] with the same `fcnt`.
     pub fn open(&self, frame: &DataFrame<'_>, fcnt: u32) -> OpenedData {
         match self {
             Self::V1_0 { nwk_s_key, app_s_key } => {
@@ -112,7 +114,7 @@ impl SessionCiphers {
 
     /// Encrypts and signs `message`, and returns its PHYPayload.
     ///
-    /// * Errors: [`EncodeError`], when the standard does not allow such a frame.
+    /// * Errors: [`EncodeError`] if `message` is not a valid frame under the LoRaWAN specification.
     pub fn seal(
         &self,
         message: &DataMessage<'_>,

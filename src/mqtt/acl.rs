@@ -1,39 +1,45 @@
-//! Decides which topics an account can read and write. An account without permissions can use no
-//! topic.
+//! Decides which topics an account can read and write. An account without permissions cannot use
+//! any topic.
 //!
-//! Each permission of an account (`grants`) is a topic filter. A subscription can cover more topics
-//! than the account can read, because the node checks each message. For example, an account that
-//! can read `application/{id}/#` can subscribe to `#`, and then gets only the messages below
-//! `application/{id}`. For a PUBLISH, the functions compare the topic name with each permission.
-//! The node knows the permissions of each account, and passes them to these functions.
+//! Each permission of an account (`grants`) is a topic filter. A client is allowed to subscribe to
+//! a filter even if its account can read only some of the topics that the filter matches. The node
+//! then withholds every message that the account is not allowed to read. For example, an account
+//! that can read `application/{id}/#` can subscribe to `#`, but receives only the messages below
+//! `application/{id}`. A PUBLISH is allowed if its topic name matches at least one of the account's
+//! permitted filters. This module stores no permissions: the caller passes the account's
+//! permissions to each function.
 
 use crate::{TopicFilter, TopicName};
 
-/// Whether the account can receive or publish a message with this topic. A single matching
-/// permission allows the topic.
+/// Whether the account can receive or publish a message with this topic. The topic is allowed if at
+/// least one permission matches it.
 pub fn covers<'a>(grants: impl IntoIterator<Item = &'a TopicFilter>, topic: &TopicName) -> bool {
     grants.into_iter().any(|grant| grant.matches(topic))
 }
 
-/// How much of a requested topic filter an account can use.
+/// Whether an account is allowed to read none, some or all of the topics that match a subscription
+/// filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Coverage {
-    /// The account can use no topic that matches the filter. The node must refuse the subscription,
-    /// because it could never receive a message.
+    /// The account is not allowed to use any topic that matches the filter. The node must reject
+    /// the subscription, because the client would never receive a message.
     Nothing,
-    /// The account can read some of the matching topics, but no single permission covers the whole
-    /// filter. The node must accept the subscription, and check for each message whether the
-    /// account can read it.
+    /// The account can read some of the topics that the filter matches, but no single permission
+    /// covers them all. The node must accept the subscription, and check the account's read
+    /// permission for each message.
     Part,
-    /// One permission covers all topics that match the filter. All messages of the subscription are
-    /// permitted, so the node need not check them.
+    /// A single permission covers all topics that match the filter. The account is allowed to read
+    /// every matching message, so the node can skip the per-message permission check.
     Whole,
 }
 
-/// Returns how much of the filter `wanted` the permissions cover.
+/// Returns whether the permissions cover none, some or all of the topics that the filter `wanted`
+/// matches.
 ///
-/// The result is [`Coverage::Part`] even if several permissions together cover all of `wanted`.
-/// With [`Coverage::Part`], the node checks each message, which costs time but is never wrong.
+/// The function compares the filter with one permission at a time. Several permissions together
+/// might cover every matching topic, although no single permission does. In that case, the function
+/// returns [`Coverage::Part`]. Returning `Part` instead of `Whole` is safe: it only makes the node
+/// check the read permission for every message, which is slower.
 pub fn coverage<'a>(
     grants: impl IntoIterator<Item = &'a TopicFilter>,
     wanted: &TopicFilter,
@@ -50,8 +56,9 @@ pub fn coverage<'a>(
     grants.into_iter().map(one).max().unwrap_or(Coverage::Nothing)
 }
 
-/// Compares the first levels of two filters. Returns true if `level` is a wildcard but `other`
-/// begins with `$`, because a wildcard never matches such a level.
+/// Compares the first level of one filter with the first level of another. Returns true if the
+/// first argument is a wildcard and the second begins with `$`. In MQTT, a leading wildcard never
+/// matches a topic that begins with `$`.
 fn hidden(level: &str, other: &str) -> bool {
     matches!(level, "+" | "#") && other.starts_with('$')
 }

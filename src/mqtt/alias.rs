@@ -4,10 +4,10 @@
 
 use crate::{PacketError, TopicError, TopicName};
 
-/// The aliases of one direction. The alias `n` is stored at the index `n - 1`.
+/// The topic aliases for one direction of a connection. Topic alias `n` is stored at index `n - 1`.
 #[derive(Debug, Default)]
 pub(crate) struct Aliases {
-    /// Highest allowed alias; 0 if there are no aliases.
+    /// The highest topic alias that is allowed; 0 disables topic aliases.
     pub(crate) max: u16,
     topics: Vec<Option<TopicName>>,
 }
@@ -16,14 +16,15 @@ pub(crate) struct Aliases {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Alias {
     pub(crate) number: u16,
-    /// Whether the packet must contain the topic name, too.
+    /// Whether the alias is new, so that the packet must also contain the topic name.
     pub(crate) is_new: bool,
 }
 
 impl Aliases {
-    /// Returns the topic of a received PUBLISH that has an alias.
+    /// Resolves the topic alias in a received PUBLISH to a topic name.
     ///
-    /// * `topic`: the topic name in the packet. A valid name becomes the meaning of the alias.
+    /// * `topic`: the topic name in the packet. If the topic name is valid, the alias is mapped to
+    ///   that name from now on.
     pub(crate) fn resolve(
         &mut self,
         alias: u16,
@@ -41,15 +42,15 @@ impl Aliases {
         Ok(topic)
     }
 
-    /// Chooses the alias for an outgoing topic. The first topics of a connection keep their
-    /// aliases, and later topics get none.
+    /// Chooses the alias for an outgoing topic. Aliases are assigned first come, first served, and
+    /// are never reassigned. When all aliases are taken, further topics are sent without an alias.
     pub(crate) fn choose(&self, topic: &TopicName) -> Option<Alias> {
         let known = self.topics.iter().position(|one| one.as_ref() == Some(topic));
         let number = u16::try_from(known.unwrap_or(self.topics.len()) + 1).ok()?;
         (number <= self.max).then_some(Alias { number, is_new: known.is_none() })
     }
 
-    /// Records the meaning of an alias from 1 to `max`.
+    /// Maps an alias in the range `1..=max` to a topic.
     pub(crate) fn set(&mut self, alias: u16, topic: &TopicName) {
         let alias = usize::from(alias);
         self.topics.resize(self.topics.len().max(alias), None);
@@ -63,7 +64,7 @@ mod tests {
 
     use crate::{Accept, Connection, ConnectionConfig, Event, Packet, Publish, ReasonCode};
 
-    /// Opens a connection of an MQTT 5.0 client that accepts one alias.
+    /// Opens a connection from an MQTT 5.0 client whose Topic Alias Maximum is 1.
     fn open() -> Connection {
         let mut connection = Connection::new(Instant::ZERO, ConnectionConfig::default());
         connection

@@ -1,16 +1,16 @@
-//! Stores values in a list of numbered slots. The list grows by one chunk at a time, so an
-//! insertion never copies existing values.
+//! An arena (slab) that stores values in numbered slots. The arena grows by one chunk at a time, so
+//! an insertion never copies existing values.
 
 const CHUNK: usize = 1_024;
 
 #[derive(Clone, Debug)]
 enum Cell<T> {
     Full(T),
-    /// A free slot, with the number of the next free slot if there is one.
+    /// A free slot, holding the index of the next free slot if there is one.
     Free(Option<u32>),
 }
 
-/// A list of at most 2^32 numbered slots for values of type `T`.
+/// An arena of at most 2^32 numbered slots for values of type `T`.
 #[derive(Clone, Debug)]
 pub(crate) struct Arena<T> {
     chunks: Vec<Vec<Cell<T>>>,
@@ -23,7 +23,7 @@ impl<T> Arena<T> {
         Self { chunks: Vec::new(), free: None, len: 0 }
     }
 
-    /// Returns the number of slots in use.
+    /// Returns the number of values stored in the arena.
     pub(crate) const fn len(&self) -> usize {
         self.len
     }

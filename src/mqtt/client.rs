@@ -1,8 +1,9 @@
 //! A small MQTT client without a socket, for the demo, the simulator and the tests.
 //!
-//! The client has the same interface as a [`crate::Connection`]: bytes in, and events, bytes and
-//! deadlines out. The client publishes through a [`Session`], so QoS 1 and 2 messages survive
-//! [`Client::reconnect`]. Source: MQTT 5.0 and 3.1.1, §3 and §4.4.
+//! The client has the same interface as a [`crate::Connection`]. The caller passes incoming bytes
+//! to the client, and polls the client for events, outgoing bytes and deadlines. The client
+//! publishes through a [`Session`], so QoS 1 and 2 messages survive [`Client::reconnect`]. Source:
+//! MQTT 5.0 and 3.1.1, §3 and §4.4.
 
 use std::collections::VecDeque;
 
@@ -80,14 +81,14 @@ pub enum ClientEvent {
     Connected(Box<Connack>),
     /// The client has received a message.
     Message(Publish),
-    /// The server has received a QoS 1 or 2 message of this client, or has refused it.
+    /// The server has acknowledged or rejected a QoS 1 or 2 message that this client published.
     Published(Publish, ReasonCode),
     /// The answer to [`Client::subscribe`].
     Subscribed(Suback),
     /// The answer to [`Client::unsubscribe`].
     Unsubscribed(Suback),
-    /// The connection has ended. No event follows the end of a connection until
-    /// [`Client::reconnect`] is called.
+    /// The connection has ended. The client reports no further events until the caller invokes
+    /// [`Client::reconnect`].
     Closed(ClientClosed),
 }
 
@@ -129,7 +130,7 @@ pub enum ClientError {
     /// The client is not connected.
     #[error("not connected")]
     NotConnected,
-    /// Too many SUBSCRIBE and UNSUBSCRIBE packets wait for their answers.
+    /// The client has reached its limit of unacknowledged SUBSCRIBE and UNSUBSCRIBE packets.
     #[error("{MAX_REQUESTS} requests wait for their answers")]
     TooManyRequests,
     /// The queue was full, so the oldest message was dropped to make space for the new one.
@@ -160,7 +161,7 @@ pub struct Client {
     requests: usize,
     keep_alive: Option<Duration>,
     sent_at: Instant,
-    /// Time until which the CONNACK or the PINGRESP must arrive.
+    /// Deadline for receiving the CONNACK or the PINGRESP.
     answer_deadline: Option<Instant>,
 }
 
@@ -203,7 +204,7 @@ impl Client {
         }
     }
 
-    /// Whether the server has accepted the connection, and the connection has not ended.
+    /// Returns true if the server has accepted the connection and it is still open.
     pub fn is_connected(&self) -> bool {
         self.state == State::Connected
     }
@@ -217,7 +218,7 @@ impl Client {
     /// Subscribes to topic filters.
     ///
     /// * `filters`: at least one topic filter, each with its highest QoS.
-    /// * Returns the packet id that the server's answer will have.
+    /// * Returns the packet id of the SUBSCRIBE, which the server repeats in the SUBACK.
     /// * Errors: if the client is not connected, if too many requests are waiting, or if a filter
     ///   cannot be encoded.
     pub fn subscribe(
@@ -238,7 +239,7 @@ impl Client {
 
     /// Ends the subscriptions to topic filters.
     ///
-    /// * Returns the packet id that the server's answer will have.
+    /// * Returns the packet id of the UNSUBSCRIBE, which the server repeats in the UNSUBACK.
     /// * Errors: the same errors as [`Self::subscribe`].
     pub fn unsubscribe(&mut self, now: Instant, filters: &[&str]) -> Result<PacketId, ClientError> {
         let filters = filters.iter().map(|filter| (*filter).to_owned()).collect();
@@ -269,10 +270,10 @@ impl Client {
 
     /// Publishes a message immediately, or as soon as the client is connected.
     ///
-    /// * `publish`: the message, whose field `delivery` is ignored because the session chooses the
-    ///   packet id.
-    /// * Errors: [`ClientError::QueueFull`] if an older message was dropped. The new message is in
-    ///   the queue even if an older one was dropped.
+    /// * `publish`: the message to send. The message's `delivery` field is ignored: the QoS comes
+    ///   from the `qos` argument, and the session chooses the packet id.
+    /// * Errors: [`ClientError::QueueFull`] if an older message was dropped to make room. The new
+    ///   message is queued despite the error.
     pub fn publish(&mut self, now: Instant, publish: Publish, qos: Qos) -> Result<(), ClientError> {
         let dropped = self.session.enqueue(publish, qos);
         self.flush(now);
@@ -341,7 +342,7 @@ impl Client {
         }
     }
 
-    /// Does the work of a deadline that has passed: sends a ping, or closes the connection.
+    /// Handles an expired deadline by sending a ping or closing the connection.
     pub fn handle_timeout(&mut self, now: Instant) {
         match self.poll_timeout() {
             Some((at, "ping")) if at <= now => {

@@ -14,8 +14,8 @@ fn message(topic: &str, payload: &'static str) -> Publish {
     Publish::new(topic.parse().unwrap(), payload)
 }
 
-/// A client, the server's side of its connection, and a broker that sends each message back to the
-/// client.
+/// A test fixture that connects an MQTT client to a minimal broker. The broker echoes each message
+/// back to the client.
 struct World {
     client: Client,
     server: Connection,
@@ -39,7 +39,7 @@ impl World {
         world
     }
 
-    /// Ends the stream on both sides, and connects the client again.
+    /// Closes the connection on both sides, and reconnects the client.
     fn reconnect(&mut self, now: Instant) -> Vec<ClientEvent> {
         self.client.handle_end();
         self.session.disconnected();
@@ -49,7 +49,7 @@ impl World {
     }
 
     /// Transfers bytes in both directions until neither side has anything left to send. Returns the
-    /// events of the client.
+    /// events that the client has emitted.
     fn run(&mut self, now: Instant) -> Vec<ClientEvent> {
         loop {
             let mut moved = false;

@@ -1,5 +1,5 @@
-//! Tests that an encoded packet is decoded to the same packet, however its bytes are divided. An
-//! input must never cause a panic.
+//! Tests that packets survive encoding and decoding unchanged, no matter how the bytes are split
+//! into chunks. An input must never cause a panic.
 
 use bytes::BytesMut;
 use proptest::prelude::*;
@@ -23,7 +23,7 @@ fn bytes(version: Version, packet: &Packet) -> BytesMut {
 }
 
 fn round_trip(version: Version, packet: &Packet) -> Result<(), TestCaseError> {
-    // A CONNECT contains its own MQTT version, so the parameter `version` does not apply to it.
+    // A CONNECT specifies its own MQTT version, which overrides the `version` parameter.
     let version = if let Packet::Connect(connect) = packet { connect.version } else { version };
     let bytes = bytes(version, packet);
     let mut decoder = decoder(version, packet);

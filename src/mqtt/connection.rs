@@ -1,12 +1,13 @@
-//! The server's side of one MQTT connection, before and after the connection is accepted. Accounts,
-//! sessions and routing are the task of the broker.
+//! The server's side of one MQTT connection, before and after the connection is accepted. The
+//! broker, not this module, handles accounts, sessions and routing.
 //!
 //! A [`Connection`] processes received bytes ([`Connection::handle_bytes`]) and returns events
-//! ([`Connection::poll_event`]). A connection also encodes packets ([`Connection::send`]) and
-//! returns the bytes to send ([`Connection::poll_transmit`]). A connection checks only the rules
-//! that need no other connection and no stored session. The client must send exactly one CONNECT,
-//! as its first packet. Times, sizes and the number of unacknowledged messages are limited. A
-//! connection answers a PINGREQ by itself. Source: MQTT 5.0 §3.1 to §3.15, §4.9, §4.13.
+//! ([`Connection::poll_event`]). In the other direction, [`Connection::send`] encodes a packet, and
+//! [`Connection::poll_transmit`] returns the encoded bytes. A connection enforces only those
+//! protocol rules that do not depend on other connections or on a stored session. The client must
+//! send exactly one CONNECT, as its first packet. A connection enforces timeouts, size limits, and
+//! a limit on unacknowledged messages. A connection answers PINGREQ packets automatically. Source:
+//! MQTT 5.0 §3.1 to §3.15, §4.9, §4.13.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -22,7 +23,7 @@ use crate::{Decoder, MAX_CONTROL_BYTES, PacketError, ReasonCode, Subscription, e
 enum State {
     /// The CONNECT has not arrived yet, and the connection accepts no other packet.
     AwaitConnect,
-    /// The connection reads no further packets until the broker has accepted or refused the
+    /// The connection reads no further packets until the broker has accepted or rejected the
     /// CONNECT.
     AwaitVerdict,
     Open,
@@ -52,11 +53,14 @@ pub struct Connection {
     out: BytesMut,
     /// The topic aliases that the server has sent.
     aliases: Aliases,
-    /// Packet ids of the client's unacknowledged QoS 1 and 2 messages. The number of unacknowledged
-    /// messages is limited. In MQTT 5.0, a message counts as unacknowledged until its PUBACK or
-    /// PUBCOMP (§4.9). In MQTT 3.1.1, a message counts as unacknowledged only until its PUBACK or
-    /// PUBREC. At the limit, the server stops reading, so it could not receive the PUBREL of a
-    /// counted message.
+    /// Packet ids of the client's unacknowledged QoS 1 and 2 messages. The server's Receive Maximum
+    /// limits the size of this set. In MQTT 5.0, a message stays unacknowledged until the server
+    /// sends a PUBACK or PUBCOMP for it (§4.9). In MQTT 3.1.1, a QoS 2 message counts as
+    /// acknowledged as soon as the server sends the PUBREC. The server stops reading from a 3.1.1
+    /// client that has too many unacknowledged messages. If the server waited until the PUBCOMP to
+    /// count such a client's message as acknowledged, the connection could deadlock. The server
+    /// must read the client's PUBREL before it can send the PUBCOMP, but it might already have
+    /// stopped reading.
     unacknowledged: BTreeSet<PacketId>,
     connect_deadline: Instant,
     /// Time at which the last complete packet arrived.
@@ -118,7 +122,7 @@ impl Connection {
         }
     }
 
-    /// Ends the connection if a deadline has passed.
+    /// Closes the connection if a deadline has passed.
     pub fn handle_timeout(&mut self, now: Instant) {
         let cause = match self.poll_timeout() {
             Some((at, name)) if at <= now => match (self.state, name) {
@@ -138,8 +142,10 @@ impl Connection {
         self.events.pop_front()
     }
 
-    /// Returns all bytes that wait to be sent, or `None` if there are none. Send the returned bytes
-    /// before the next call, because the limit `max_out_bytes` does not include them.
+    /// Returns all bytes that are waiting to be sent, or `None` if there are none. Finish sending
+    /// the returned bytes before calling this method again. `max_out_bytes` limits only the
+    /// connection's own buffer, so a caller that takes bytes faster than it sends them could use
+    /// unlimited memory.
     pub fn poll_transmit(&mut self) -> Option<Bytes> {
         if self.out.is_empty() { None } else { Some(core::mem::take(&mut self.out).freeze()) }
     }
@@ -154,13 +160,13 @@ impl Connection {
         }
     }
 
-    /// Whether the client reads fast enough to get further messages. If the client reads too
+    /// Whether the client is reading fast enough to be sent more messages. If the client reads too
     /// slowly, keep QoS 1 and 2 messages in the session, and drop QoS 0 messages.
     pub fn is_writable(&self) -> bool {
         self.state == State::Open && self.out.len() < self.config.max_out_bytes / 2
     }
 
-    /// Whether the connection was accepted and has not ended.
+    /// Whether the connection has been accepted and is not yet closed.
     pub fn is_open(&self) -> bool {
         self.state == State::Open
     }
@@ -170,16 +176,16 @@ impl Connection {
         self.peer.version
     }
 
-    /// Returns how many unacknowledged QoS 1 and 2 messages the client accepts, for
-    /// [`crate::Session::connected`].
+    /// Returns the client's Receive Maximum: the number of unacknowledged QoS 1 and 2 messages that
+    /// it accepts. Pass this value to [`crate::Session::connected`].
     pub fn receive_maximum(&self) -> u16 {
         self.peer.receive_maximum
     }
 
-    /// Accepts the CONNECT, and reads the packets that arrived after it.
+    /// Accepts the CONNECT, and processes any packets that arrived after it.
     ///
-    /// * Errors: if there is no CONNECT to accept, or if the CONNACK is too large for the client. A
-    ///   CONNACK that is too large ends the connection.
+    /// * Errors: if no CONNECT is pending, or if the CONNACK is too large for the client. If the
+    ///   CONNACK is too large, the connection is closed.
     pub fn accept(&mut self, now: Instant, accept: Accept) -> Result<(), SendError> {
         if self.state != State::AwaitVerdict {
             return Err(SendError::NotOpen);
@@ -221,24 +227,24 @@ impl Connection {
         Ok(())
     }
 
-    /// Refuses the CONNECT: sends the reason to the client, and ends the connection.
+    /// Rejects the CONNECT: sends the reason to the client, and closes the connection.
     pub fn refuse(&mut self, reason: ReasonCode) {
         if self.state == State::AwaitVerdict {
             self.give_up(CloseCause::Refused(reason));
         }
     }
 
-    /// Ends the stream without an answer to the CONNECT. Use this function if the broker is
-    /// temporarily unable to serve clients. `mosquitto_sub` connects again after a broken
-    /// connection, but exits after any CONNACK that refuses it (repository
-    /// eclipse-mosquitto/mosquitto, `client/sub_client.c`).
+    /// Closes the connection without responding to the CONNECT. Use this function if the broker is
+    /// temporarily unable to serve clients. `mosquitto_sub` reconnects after a dropped connection,
+    /// but exits after any CONNACK that rejects it (repository eclipse-mosquitto/mosquitto,
+    /// `client/sub_client.c`).
     pub fn hang_up(&mut self) {
         if self.state == State::AwaitVerdict {
             self.close(CloseCause::Broker(ReasonCode::ServerUnavailable));
         }
     }
 
-    /// Ends the connection, and sends the reason to a 5.0 client.
+    /// Closes the connection, and sends the reason to an MQTT 5.0 client.
     pub fn disconnect(&mut self, reason: ReasonCode) {
         match self.state {
             State::AwaitVerdict => self.give_up(CloseCause::Broker(reason)),
@@ -247,11 +253,12 @@ impl Connection {
         }
     }
 
-    /// Sends a packet to the client. After an acknowledgement, the connection can read further
-    /// packets, and this can cause new events. The session, not this function, limits the number of
+    /// Sends a packet to the client. If the connection has stopped reading because too many
+    /// messages are unacknowledged, it resumes reading when the caller sends an acknowledgement.
+    /// Poll for new events afterwards. The session, not this function, limits the number of
     /// messages in flight.
     ///
-    /// * Errors: see [`SendError`]. After [`SendError::SlowReader`], the connection has ended.
+    /// * Errors: see [`SendError`]. After [`SendError::SlowReader`], the connection is closed.
     pub fn send(&mut self, now: Instant, packet: Packet) -> Result<(), SendError> {
         if self.state != State::Open {
             return Err(SendError::NotOpen);
@@ -285,9 +292,9 @@ impl Connection {
         }
     }
 
-    /// Removes reason strings and user properties from a packet, if the client has asked for this
-    /// (§3.1.2.11.7). A CONNACK, PUBLISH or DISCONNECT always keeps its reason string and user
-    /// properties.
+    /// Removes reason strings and user properties from a packet if the client has opted out of
+    /// problem information (§3.1.2.11.7). A CONNACK, PUBLISH or DISCONNECT always keeps its reason
+    /// string and user properties.
     fn without_notes(&self, mut packet: Packet) -> Packet {
         if self.peer.problem_information {
             return packet;
@@ -342,22 +349,25 @@ impl Connection {
         let was_full = self.is_window_full();
         self.unacknowledged.remove(&packet_id);
         if was_full && !self.is_window_full() {
-            // The server has not read for a while, so the client's keep-alive starts again now.
+            // The server could not see the client's packets while reading was paused, so restart
+            // the keep-alive timer now.
             self.heard_at = now;
             self.read(now);
         }
     }
 
-    /// Whether a 3.1.1 client has too many unacknowledged messages. MQTT 3.1.1 has no way to
-    /// announce the limit, so the server pauses reading instead of closing the connection.
+    /// Whether a 3.1.1 client has too many unacknowledged messages. An MQTT 5.0 client is
+    /// disconnected if it exceeds the server's Receive Maximum. MQTT 3.1.1 has no way to announce a
+    /// Receive Maximum, so the server pauses reading from a 3.1.1 client instead of disconnecting
+    /// it.
     fn is_window_full(&self) -> bool {
         self.peer.version == Version::V311
             && self.unacknowledged.len() >= usize::from(self.config.receive_maximum)
     }
 
-    /// Returns the time until which the next packet of the client must arrive. The deadline also
-    /// limits how long the server can pause reading. While the server does not read, it answers no
-    /// pings and cannot know whether the client still exists.
+    /// Returns the deadline for the client's next packet. If the server has paused reading from the
+    /// client, the function returns the deadline for resuming instead. While reading is paused, the
+    /// server answers no pings and cannot tell whether the client is still connected.
     fn silence_deadline(&self) -> Option<(Instant, &'static str)> {
         let secs = u64::from(self.peer.keep_alive_secs);
         let patience = Duration::from_millis(secs * 1_500);
@@ -367,7 +377,7 @@ impl Connection {
         (secs > 0).then(|| (self.heard_at + patience, "keep_alive"))
     }
 
-    /// Reads packets until the connection must wait or the bytes are used up.
+    /// Decodes buffered packets until no complete packet is left or reading must pause.
     fn read(&mut self, now: Instant) {
         while matches!(self.state, State::AwaitConnect | State::Open) && !self.is_window_full() {
             match self.decoder.next_packet() {
@@ -398,9 +408,10 @@ impl Connection {
 
     fn broken(&mut self, error: PacketError) {
         if let PacketError::ProtocolLevel { level } = error {
-            // An unknown protocol level does not show which answer the client understands, so guess
-            // (§3.1.2.2). A bridge of Mosquitto first sends a protocol level with the highest bit
-            // set. After return code 1, the bridge connects again without this bit (repository
+            // With an unknown protocol level, the server has to guess which CONNACK format the
+            // client understands (§3.1.2.2). On its first connection attempt, a Mosquitto bridge
+            // sets the highest bit of the protocol level. If the CONNACK has return code 1, a
+            // Mosquitto bridge reconnects with the standard protocol level (repository
             // eclipse-mosquitto/mosquitto, `src/handle_connack.c`).
             let is_newer = (6..0x80).contains(&level);
             self.peer.version = if is_newer { Version::V5 } else { Version::V311 };
@@ -416,7 +427,7 @@ impl Connection {
 
     fn take(&mut self, packet: Packet) {
         if self.state == State::AwaitConnect {
-            // Before the CONNECT, the decoder refuses every other packet.
+            // Until the CONNECT has arrived, the decoder rejects every other packet type.
             if let Packet::Connect(connect) = packet {
                 self.take_connect(connect);
             }
@@ -525,12 +536,12 @@ impl Connection {
         }));
     }
 
-    /// Ends a connection that was never accepted, with a CONNACK that contains the reason.
+    /// Closes a connection that was never accepted, after sending a CONNACK with the reason.
     fn give_up(&mut self, cause: CloseCause) {
         let reason = cause.reason();
         let properties = ConnackProperties::default();
         let connack = Connack { session_present: false, reason, properties };
-        // If a CONNACK cannot contain the reason, the connection ends without a CONNACK.
+        // If the reason cannot be encoded, the connection closes without sending a CONNACK.
         let _ = encode(self.peer.version, &Packet::Connack(Box::new(connack)), &mut self.out);
         self.state = State::Closed;
         let closed = Closed { cause, publish_will: false, session_expiry_secs: None };

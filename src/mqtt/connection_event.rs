@@ -1,4 +1,5 @@
-//! The configuration of a connection, its events for the broker, and the reasons for its end.
+//! Defines a connection's configuration, the events that a connection reports to the broker, and
+//! the reasons for closing a connection.
 
 use clock::Duration;
 
@@ -8,22 +9,23 @@ use crate::{EncodeError, PacketError, ReasonCode, Subscription, TopicError};
 /// The limits and the features of a server, which are the same for all connections of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionConfig {
-    /// Longest time from the opening of a connection to its CONNACK.
+    /// Maximum time allowed between opening a connection and sending its CONNACK.
     pub connect_timeout: Duration,
-    /// Longest time from the first to the last byte of a packet.
+    /// Maximum time allowed between the first and the last byte of a packet.
     pub packet_timeout: Duration,
     /// Maximum size of a packet that the server accepts, in bytes including the fixed header. The
     /// CONNACK informs 5.0 clients of this limit.
     pub max_packet_bytes: u32,
-    /// Maximum number of bytes that can wait for a client that reads slowly. Above this limit, the
-    /// server closes the connection.
+    /// Maximum number of outgoing bytes to buffer for a client that reads slowly. If the buffer
+    /// exceeds this limit, the server closes the connection.
     pub max_out_bytes: usize,
     /// Maximum number of unacknowledged QoS 1 and 2 messages of one client. The CONNACK informs 5.0
     /// clients of this limit. MQTT 3.1.1 has no way to tell the client this limit. If a 3.1.1
     /// client reaches the limit, the server pauses reading.
     pub receive_maximum: u16,
-    /// Longest keep-alive, in seconds. A 5.0 client that asks for a longer keep-alive, or for none,
-    /// must use this value.
+    /// Maximum keep-alive interval that the server allows, in seconds. If an MQTT 5.0 client
+    /// requests a longer interval or disables keep-alive, the server makes the client use this
+    /// maximum.
     pub max_keep_alive_secs: Option<u16>,
     /// Highest QoS with which a client can publish.
     pub maximum_qos: Qos,
@@ -62,29 +64,31 @@ impl Default for ConnectionConfig {
 /// they happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A client asks to connect. The broker must answer with `accept` or `refuse`. Until the broker
-    /// has answered, the only other possible event is `Closed`.
+    /// A client asks to connect. The broker must respond by calling `accept` or `refuse`. While it
+    /// waits for the broker's response, the connection reports no events except `Closed`.
     Connect(Box<Connect>),
-    /// The client has sent a message. When the message is stored safely, the broker must answer
+    /// The client has sent a message. After storing the message safely, the broker must respond
     /// with a PUBACK (QoS 1) or a PUBREC (QoS 2).
     Publish(Publish),
     /// The client has received a QoS 1 message.
     Puback(Ack),
-    /// The client has received a QoS 2 message, or refuses it.
+    /// The client has responded to a QoS 2 message with a PUBREC. The reason code says whether the
+    /// client accepted the message.
     Pubrec(Ack),
-    /// The client releases the packet id of a QoS 2 message. The broker must answer with a PUBCOMP.
+    /// The client releases the packet id of a QoS 2 message. The broker must respond with a
+    /// PUBCOMP.
     Pubrel(Ack),
-    /// The client has sent a PUBCOMP, the last answer to a QoS 2 message.
+    /// The client has sent a PUBCOMP, which completes the delivery of a QoS 2 message.
     Pubcomp(Ack),
-    /// The client asks for subscriptions. The broker must answer with a SUBACK that has one reason
-    /// code for each request.
+    /// The client wants to subscribe. The broker must respond with a SUBACK that contains one
+    /// reason code for each requested subscription.
     Subscribe(SubscribeEvent),
-    /// The client ends subscriptions. The broker must answer with an UNSUBACK that has one reason
-    /// code for each filter.
+    /// The client wants to unsubscribe. The broker must respond with an UNSUBACK that contains one
+    /// reason code for each filter.
     Unsubscribe {
         /// The packet id that the UNSUBACK must have.
         packet_id: PacketId,
-        /// The topic filters of the subscriptions that end, in order.
+        /// The topic filters to unsubscribe from, in order.
         filters: Vec<Result<Subscription, TopicError>>,
     },
     /// The connection has ended, and no event follows. Send the remaining bytes from
@@ -92,7 +96,7 @@ pub enum Event {
     Closed(Closed),
 }
 
-/// A SUBSCRIBE packet whose topic filters are parsed.
+/// A SUBSCRIBE packet with its topic filters already parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscribeEvent {
     /// The packet id that the SUBACK must have.
@@ -109,15 +113,15 @@ pub struct SubscribeEvent {
 pub struct Closed {
     /// The reason why the connection has ended.
     pub cause: CloseCause,
-    /// Whether the client's will, if there is one, must be published after its delay. The value is
-    /// always false if the connection was never accepted.
+    /// Whether the client's will message, if any, must be published after the will delay. The value
+    /// is always false if the connection was never accepted.
     pub publish_will: bool,
     /// The new session expiry in seconds, if the client's DISCONNECT contains one.
     pub session_expiry_secs: Option<u32>,
 }
 
-/// The reason why a connection has ended. Each reason for the end of a connection has a metric of
-/// its own.
+/// The reason why a connection has ended. The metrics count closed connections separately for each
+/// reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CloseCause {
     /// The client sent a DISCONNECT.
@@ -135,14 +139,15 @@ pub enum CloseCause {
     /// The broker did not answer the CONNECT in time.
     #[error("no decision about CONNECT in time")]
     VerdictTimeout,
-    /// The last byte of a packet arrived too long after its first one, or not at all.
+    /// The client began a packet but did not complete it in time.
     #[error("a packet did not end in time")]
     PacketTimeout,
     /// No packet arrived within one and a half times the keep-alive.
     #[error("nothing heard within one and a half keep-alives")]
     KeepAlive,
-    /// The broker acknowledged the messages of a 3.1.1 client too slowly, so the server had to stop
-    /// reading.
+    /// The server had paused reading from the client, and the pause lasted too long. Reading pauses
+    /// when too many messages from an MQTT 3.1.1 client are waiting for the broker's
+    /// acknowledgement.
     #[error("the client's messages could not be answered in time")]
     HeldUp,
     /// The client sent bytes that are not a valid packet.
@@ -157,17 +162,18 @@ pub enum CloseCause {
         /// Kind of the unexpected packet.
         kind: PacketKind,
     },
-    /// The client sent a subscription identifier in a PUBLISH, or the server does not allow them in
-    /// a SUBSCRIBE.
+    /// The client sent a subscription identifier that is not allowed. A client must never put a
+    /// subscription identifier in a PUBLISH. A SUBSCRIBE can contain a subscription identifier only
+    /// if the server supports that feature.
     #[error("a subscription identifier where none is allowed")]
     SubscriptionId,
     /// The client has more unacknowledged messages than the server allows.
     #[error("more unacknowledged messages than the receive maximum")]
     ReceiveMaximum,
-    /// A message or a will of the client has a higher QoS than the server offers.
+    /// The client sent a message or a will with a higher QoS than the server supports.
     #[error("QoS above the offered maximum")]
     Qos,
-    /// A message or a will of the client has the retain flag, but the server does not offer
+    /// The client sent a message or a will with the retain flag, but the server does not support
     /// retained messages.
     #[error("retained messages are not offered")]
     Retain,
@@ -177,16 +183,17 @@ pub enum CloseCause {
     /// The client asked for enhanced authentication, which the server does not offer.
     #[error("enhanced authentication is not offered")]
     AuthenticationMethod,
-    /// The DISCONNECT contains a session expiry, although the CONNECT contained none.
+    /// The client set a non-zero session expiry in its DISCONNECT. MQTT forbids a non-zero session
+    /// expiry in a DISCONNECT if the expiry in the CONNECT was zero or absent.
     #[error("DISCONNECT sets a session expiry, but CONNECT had none")]
     SessionExpiry,
-    /// Too many bytes from the client are waiting to be read.
+    /// Too many unprocessed bytes from the client have accumulated in the receive buffer.
     #[error("the client sent more bytes than may wait to be read")]
     Overflow,
-    /// Too many bytes wait to be sent, because the client reads too slowly.
+    /// The send buffer overflowed because the client reads too slowly.
     #[error("the client does not read")]
     SlowReader,
-    /// The broker refused the CONNECT.
+    /// The broker rejected the CONNECT.
     #[error("refused with {0:?}")]
     Refused(ReasonCode),
     /// The broker ended the connection.
@@ -217,7 +224,7 @@ impl CloseCause {
         }
     }
 
-    /// Returns the name of this reason for metrics.
+    /// Returns the metric label for this close reason.
     pub const fn name(self) -> &'static str {
         match self {
             Self::ClientLeft { .. } => "client_left",
@@ -244,14 +251,15 @@ impl CloseCause {
     }
 }
 
-/// The broker's answer to a CONNECT that it accepts.
+/// The broker's response when it accepts a CONNECT.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Accept {
     /// Whether the connection continues an earlier session.
     pub session_present: bool,
     /// The client id that the broker has chosen, if the client sent none.
     pub assigned_client_id: Option<String>,
-    /// The session expiry in seconds; `None` if the server accepts the client's request.
+    /// The session expiry in seconds; `None` if the server accepts the value that the client
+    /// requested.
     pub session_expiry_secs: Option<u32>,
 }
 
@@ -270,7 +278,7 @@ pub enum SendError {
         /// Maximum size of a packet that the client accepts, in bytes.
         limit: u32,
     },
-    /// Too many bytes wait to be sent, so the connection has ended.
+    /// The send buffer overflowed, so the connection was closed.
     #[error("the client does not read")]
     SlowReader,
     /// Only clients are allowed to send this kind of packet.

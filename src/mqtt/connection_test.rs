@@ -1,5 +1,5 @@
-//! Tests one connection through its public functions, with bytes and packets as input, and events
-//! and bytes as output.
+//! Tests a single connection through its public API. Each test feeds in bytes or packets, then
+//! checks the events and bytes that come out.
 
 use bytes::BytesMut;
 use clock::{Duration, Instant};
@@ -39,7 +39,7 @@ fn publish(qos: Qos, packet_id: u16) -> Packet {
     Packet::Publish(publish)
 }
 
-/// A connection and the client's side of its stream.
+/// A server-side connection, paired with a decoder that reads its output as a client would.
 struct Pair {
     version: Version,
     server: Connection,
@@ -52,7 +52,7 @@ impl Pair {
         Self { version, server: Connection::new(START, config), decoder }
     }
 
-    /// Creates an accepted connection of the server, and the client's end of the stream.
+    /// Creates a test connection whose CONNECT the server has already accepted.
     fn open(version: Version, config: ConnectionConfig) -> Self {
         let mut pair = Self::new(version, config);
         pair.connect(connect(version));

@@ -1,9 +1,10 @@
 //! Reads packets from a stream of bytes, for one direction of one connection.
 //!
 //! Pass received bytes to [`Decoder::feed`], then call [`Decoder::next_packet`] until it returns
-//! `None`. The decoder reserves no memory for the length that a packet states. The decoder checks
-//! the stated length of a packet before the packet arrives. The buffer of the decoder grows only
-//! with received bytes. Source: MQTT 5.0 §2.1 (fixed header), §1.5.5 (lengths).
+//! `None`. The decoder never preallocates memory based on the length that a packet declares. The
+//! decoder checks a packet's declared length as soon as the fixed header arrives, without waiting
+//! for the body. The decoder's buffer grows only as bytes are actually received. Source: MQTT 5.0
+//! §2.1 (fixed header), §1.5.5 (lengths).
 
 use bytes::{Buf, BytesMut};
 
@@ -18,7 +19,7 @@ pub const MAX_CONTROL_BYTES: u32 = 64 * 1024;
 pub const MAX_PROPERTY_BYTES: u32 = 64 * 1024;
 /// Maximum memory in bytes that a decoder keeps for an empty buffer.
 const IDLE_BYTES: usize = 1024;
-/// Maximum length of a packet that a fixed header can state, in bytes without the header.
+/// Maximum packet length that a fixed header can declare, in bytes, excluding the header.
 pub(crate) const MAX_REMAINING_BYTES: u32 = 268_435_455;
 
 /// Reads packets from a stream of bytes. After an error, every further call returns the same error
@@ -26,7 +27,7 @@ pub(crate) const MAX_REMAINING_BYTES: u32 = 268_435_455;
 #[derive(Debug)]
 pub struct Decoder {
     buffer: BytesMut,
-    /// Largest number of bytes that `buffer` has held so far.
+    /// High-water mark of `buffer`, in bytes.
     held_bytes: usize,
     version: Option<Version>,
     max_packet_bytes: u32,
@@ -51,7 +52,8 @@ impl Decoder {
         Self::new(None, max_packet_bytes)
     }
 
-    /// Creates a decoder for a client, which knows the MQTT version from its own CONNECT.
+    /// Creates a decoder for a client. `version` is the MQTT version that the client sends in its
+    /// CONNECT.
     pub fn client(version: Version, max_packet_bytes: u32) -> Self {
         Self::new(Some(version), max_packet_bytes)
     }
@@ -75,8 +77,8 @@ impl Decoder {
         self
     }
 
-    /// Returns the MQTT version that the CONNECT names, or `None` before a CONNECT. The decoder can
-    /// know the version even if the rest of the CONNECT is invalid.
+    /// Returns the MQTT version from the CONNECT, or `None` before a CONNECT has arrived. If the
+    /// protocol version could be read, it is returned even when the rest of the CONNECT is invalid.
     pub fn version(&self) -> Option<Version> {
         self.version
     }
@@ -122,8 +124,8 @@ impl Decoder {
         let packet = wire_in::decode(version, header.kind, header.flags, body, &mut self.aliases)?;
         self.buffer.advance(whole);
         if self.buffer.is_empty() && self.held_bytes > IDLE_BYTES {
-            // A new buffer frees the memory of a large packet, which a silent connection would
-            // otherwise keep.
+            // Release the memory that a large packet needed. Otherwise an idle connection would
+            // hold on to that memory.
             self.buffer = BytesMut::new();
             self.held_bytes = 0;
         }

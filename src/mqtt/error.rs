@@ -1,7 +1,7 @@
-//! The reasons why received bytes are not a valid packet, and why a packet cannot be encoded. Each
-//! kind of faulty packet has a metric of its own.
+//! Errors that occur when decoding or encoding MQTT packets. Each kind of invalid packet has its
+//! own metric.
 //!
-//! A faulty packet ends the connection. [`PacketError::reason`] returns the reason code for the
+//! An invalid packet closes the connection. [`PacketError::reason`] returns the reason code for the
 //! peer. Source: MQTT 5.0 §4.13 (handling errors), §2.4 (reason codes), §2.2.2.2 (a misplaced
 //! property is a malformed packet, a repeated one a protocol error).
 
@@ -10,20 +10,21 @@ use crate::{PacketKind, ReasonCode, TopicError};
 /// The reason why received bytes are not a valid packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PacketError {
-    /// The remaining length in the fixed header has more than four bytes, or more bytes than it
-    /// needs.
+    /// The Remaining Length field in the fixed header is longer than four bytes, or is not
+    /// minimally encoded.
     #[error("the remaining length is not a variable byte integer of at most four bytes")]
     RemainingLength,
-    /// The fixed header states a length above the limit. The decoder refuses the packet before it
-    /// reserves memory for it.
+    /// The fixed header declares a length above the limit. The decoder rejects the packet before
+    /// allocating memory for it.
     #[error("a packet of {told} bytes is above the limit of {limit}")]
     TooLarge {
-        /// Size of the packet according to its fixed header, in bytes including this header.
+        /// Total packet size in bytes, as declared by the fixed header. The size includes the fixed
+        /// header itself.
         told: u64,
         /// Maximum size of the packet in bytes.
         limit: u32,
     },
-    /// The packet type is reserved: it is 0, or the type of AUTH in 3.1.1.
+    /// The packet type is reserved: either type 0, or AUTH in MQTT 3.1.1.
     #[error("packet type {kind} is reserved")]
     ReservedType {
         /// The packet type: the upper four bits of the fixed header.
@@ -52,8 +53,9 @@ pub enum PacketError {
         /// The protocol level in the CONNECT; level 3 is MQTT 3.1.
         level: u8,
     },
-    /// The flags of a CONNECT are invalid: a reserved bit, a will with QoS 3, a QoS or retain flag
-    /// without a will, or a password without a user name.
+    /// The flags of a CONNECT are invalid. For example, the reserved bit is set, or the will has
+    /// QoS 3. It is also an error to set Will QoS or Will Retain without the Will Flag. The decoder
+    /// also rejects a CONNECT that has a password but no user name.
     #[error("connect flags {flags:#010b}")]
     ConnectFlags {
         /// The flags of the CONNECT as one byte.
@@ -62,7 +64,7 @@ pub enum PacketError {
     /// A PUBLISH has QoS 3, or a SUBSCRIBE asks for QoS 3.
     #[error("QoS 3")]
     Qos,
-    /// A PUBLISH with QoS 0 has the flag DUP.
+    /// A QoS 0 PUBLISH has the DUP flag set.
     #[error("a QoS 0 message is marked as a duplicate")]
     DupAtQos0,
     /// The packet id is 0, which is not allowed.
@@ -74,13 +76,13 @@ pub enum PacketError {
     /// A PUBLISH has a topic alias above the maximum that the receiver has offered.
     #[error("topic alias that was not offered")]
     TopicAlias,
-    /// A text contains U+0000.
+    /// A string contains U+0000.
     #[error("a text has the character U+0000")]
     Nul,
-    /// A text is not UTF-8.
+    /// A string is not valid UTF-8.
     #[error("a text is not UTF-8")]
     Utf8,
-    /// A property that is allowed only once occurs twice.
+    /// The packet repeats a property that must not be repeated.
     #[error("property {id} given twice")]
     PropertyTwice {
         /// Identifier of the repeated property.
@@ -103,10 +105,11 @@ pub enum PacketError {
     /// The properties are longer than [`crate::MAX_PROPERTY_BYTES`].
     #[error("properties of {told} bytes")]
     PropertiesTooLong {
-        /// Stated length of the properties in bytes.
+        /// Declared length of the properties in bytes.
         told: u32,
     },
-    /// A subscription has a reserved or forbidden option, or a 3.1.1 packet has options of 5.0.
+    /// A subscription uses a reserved or forbidden option, or an MQTT 3.1.1 packet uses MQTT 5.0
+    /// options.
     #[error("subscription options {options:#010b}")]
     SubscribeOptions {
         /// The options of the subscription as one byte.
@@ -118,13 +121,15 @@ pub enum PacketError {
         /// Kind of the faulty packet.
         kind: PacketKind,
     },
-    /// The packet has bytes after its last field, or a length field with more bytes than it needs.
+    /// The packet has trailing bytes after its last field, or a length field that is not minimally
+    /// encoded.
     #[error("{kind:?} with bytes left over")]
     LeftOver {
         /// Kind of the faulty packet.
         kind: PacketKind,
     },
-    /// Any other fault of the packet, such as an incomplete field or a reserved code.
+    /// The packet is malformed in some other way. For example, a field is incomplete or contains a
+    /// reserved value.
     #[error("{kind:?} is malformed")]
     Malformed {
         /// Kind of the faulty packet.
@@ -143,8 +148,10 @@ impl PacketError {
             // The PUBLISH has neither a topic name nor a topic alias (§3.3.2.1).
             Self::Topic(TopicError::Empty) => ReasonCode::ProtocolError,
             Self::Topic(_) => ReasonCode::TopicNameInvalid,
-            // The reserved bits are correct, so the value of a known option must be wrong
-            // (§3.8.3.1).
+            // Subscription options are invalid if a reserved bit is set or an option has a
+            // forbidden value. This arm matches only if no reserved bit is set, so the error must
+            // be a forbidden option value. MQTT classifies a forbidden option value as a protocol
+            // error, not as a malformed packet (§3.8.3.1).
             Self::SubscribeOptions { options } if options & 0b1100_0000 == 0 => {
                 ReasonCode::ProtocolError
             }
@@ -170,7 +177,7 @@ impl PacketError {
         }
     }
 
-    /// Returns the name of this reason for metrics.
+    /// Returns the metric label for this error.
     pub const fn name(self) -> &'static str {
         match self {
             Self::RemainingLength => "remaining_length",
@@ -201,10 +208,12 @@ impl PacketError {
     }
 }
 
-/// The reason why a packet cannot be encoded. The caller has caused this error, not the peer.
+/// The reason why a packet cannot be encoded. An encoding error is always the fault of the calling
+/// code, never of the remote peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {
-    /// The packet has a field of more than 65,535 bytes, a text with U+0000, or an empty list.
+    /// A field cannot be encoded. Either the field is longer than 65,535 bytes, a string contains
+    /// U+0000, or a required list is empty.
     #[error("{kind:?} has a field that cannot be written")]
     Field {
         /// Kind of the packet that cannot be encoded.
@@ -215,7 +224,7 @@ pub enum EncodeError {
     Reason {
         /// Kind of the packet that cannot be encoded.
         kind: PacketKind,
-        /// The reason code that is not allowed in this packet.
+        /// The invalid reason code.
         reason: ReasonCode,
     },
     /// The packet does not exist in this version of MQTT, or it is a CONNECT for another version.
@@ -232,7 +241,7 @@ pub enum EncodeError {
     },
 }
 
-/// The reason why a session refuses an acknowledgement, a message or a stored state.
+/// The reason why a session rejects an acknowledgement, a message or a saved session state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SessionError {
     /// The acknowledgement has an unknown packet id.
@@ -241,13 +250,13 @@ pub enum SessionError {
         /// The unknown packet id.
         packet_id: crate::PacketId,
     },
-    /// More QoS 2 packet ids wait for PUBREL than the session can remember.
+    /// More QoS 2 packet ids are awaiting PUBREL than the session can track.
     #[error("{limit} QoS 2 messages wait for PUBREL")]
     TooManyAwaitingRel {
         /// Maximum number of QoS 2 packet ids that the session can remember.
         limit: usize,
     },
-    /// Two messages of a stored state have the same packet id.
+    /// Two messages in a saved session state have the same packet id.
     #[error("packet id {packet_id} stands for two messages")]
     PacketIdTwice {
         /// The packet id that occurs twice.

@@ -155,7 +155,8 @@ fn flags(flags: u8) -> PacketError {
     PacketError::ConnectFlags { flags }
 }
 
-/// Returns a CONNECT with a keep-alive of 60 s, followed by `rest`.
+/// Builds a CONNECT packet with a keep-alive of 60 s. `rest` contains the bytes that follow the
+/// keep-alive field.
 fn connect(name: &[u8], level: u8, flags: u8, rest: &[u8]) -> Vec<u8> {
     packet(0x10, &[&field(name), &[level, flags, 0, 60], rest])
 }

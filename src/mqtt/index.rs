@@ -1,10 +1,11 @@
-//! Finds the topic filters that match a topic, among many filters.
+//! An index that finds all topic filters matching a given topic.
 //!
-//! A filter without a wildcard matches only a topic with the same text, so a sorted map finds it.
-//! Filters with a wildcard are also in a trie, which stores each level name only once. Insertions
-//! take little time, because the map is a B-tree and the trie grows in chunks. The order of the
-//! insertions does not change the result of a lookup. The index holds at most 2^32 filters. The
-//! tests compare the index with [`crate::TopicFilter::matches`]. Source: MQTT 5.0 §4.7.
+//! A filter without wildcards matches only the identical topic, so such filters are looked up in a
+//! sorted map. Filters with wildcards are additionally stored in a trie, which stores each level
+//! name only once. Inserting a filter never rebuilds or copies the whole index. The sorted map is a
+//! B-tree, and the trie allocates its nodes in chunks. Lookup results do not depend on insertion
+//! order. The index holds at most 2^32 filters. The tests compare the index with
+//! [`crate::TopicFilter::matches`]. Source: MQTT 5.0 §4.7.
 
 use core::ops::Bound;
 use std::collections::BTreeMap;
@@ -13,19 +14,22 @@ use std::sync::Arc;
 use crate::arena::Arena;
 use crate::{TopicFilter, TopicName};
 
-/// Usual limit for the number of trie nodes that one lookup visits. A lookup that reaches the limit
-/// takes about a millisecond. The replicated state uses the same limit for its lookups, so a change
-/// of this limit needs a new feature level (`src/store/limits.rs`).
+/// The standard `budget` for a topic lookup: the maximum number of trie nodes to visit. Visiting
+/// this many trie nodes takes about a millisecond. The replicated state machine also uses this
+/// limit, so all nodes must agree on its value. To keep old and new Tern versions in agreement, any
+/// change to `LOOKUP_BUDGET` needs a new cluster feature level (`src/store/limits.rs`).
 pub const LOOKUP_BUDGET: usize = 10_000;
-/// Up to this number, the keys of a filter are stored in a sorted list. Above this number, the keys
-/// of a filter are stored in a tree.
+/// The index keeps up to this many entries (such as subscribers) per topic filter in a sorted
+/// `Vec`. When a topic filter has more than `FEW` entries, the index switches from the `Vec` to a
+/// `BTreeMap`.
 const FEW: usize = 32;
 
-/// Stores values of type `V`, each under a topic filter and a key of type `K`. A key is small, such
-/// as the number of a subscriber or a node.
+/// Maps pairs of a topic filter and a key of type `K` to values of type `V`. `K` is a small `Copy`
+/// type, such as a subscriber id or a node id.
 #[derive(Clone, Debug)]
 pub struct TopicIndex<K, V> {
-    /// Every filter, with or without wildcards, and the slot that contains the keys of the filter.
+    /// Maps every topic filter, with or without wildcards, to an index into `slots`. Each element
+    /// of `slots` holds all keys and values that are stored under one topic filter.
     filters: BTreeMap<TopicFilter, u32>,
     slots: Arena<Keys<K, V>>,
     nodes: Arena<Node>,
@@ -36,27 +40,32 @@ pub struct TopicIndex<K, V> {
     len: usize,
 }
 
-/// A number that stands for the name of a topic level. A number of 64 bits never overflows, so each
-/// number is used only once.
+/// The numeric id of an interned topic level. For example, the topic `device/event` has two levels,
+/// and the strings `device` and `event` are each assigned a number. Ids are never reused, because a
+/// 64-bit counter does not overflow in practice.
 type LevelId = u64;
 
 #[derive(Clone, Copy, Debug)]
 struct Level {
     id: LevelId,
-    /// Number of edges in the trie that have this level name.
+    /// Reference count: the number of trie edges that are labelled with this topic level.
     edges: u32,
 }
 
-/// A node of the trie. The path from the root to a node spells the levels of a filter.
+/// A node of the trie. The path from the root to a trie node corresponds to the levels of a topic
+/// filter.
 #[derive(Clone, Copy, Debug, Default)]
 struct Node {
     /// Number of children of this trie node, not counting the child for the level `+`.
     edges: u32,
     /// The child node for the level `+`.
     plus: Option<u32>,
-    /// Slot with the keys of the filter that is exactly this node's path.
+    /// If a topic filter ends at this trie node, this field is the filter's index in the `slots`
+    /// arena.
     here: Option<u32>,
-    /// Slot with the keys of the filter that consists of this node's path and a final `#`.
+    /// The index in `slots` of the topic filter that consists of this trie node's path plus a final
+    /// `#`, if that filter exists. For example, the filter `a/b/#` is stored at the trie node
+    /// `a/b`.
     hash: Option<u32>,
 }
 
@@ -75,13 +84,13 @@ enum Keys<K, V> {
 /// The result of a lookup in the index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lookup<'a, K, V> {
-    /// The keys that were found and their values, ordered by key. If several filters of a key
-    /// match, the key appears once for each of them.
+    /// The matching key-value pairs, sorted by key. If several matching topic filters have the same
+    /// key (such as a subscriber id), this list contains that key once per filter.
     pub matches: Vec<(K, &'a V)>,
     /// Number of trie nodes that the lookup has visited.
     pub visited: usize,
-    /// Whether the lookup has finished within its budget of trie nodes. If the budget was too
-    /// small, some matching filters with a wildcard can be missing.
+    /// Whether the lookup finished without exceeding the limit on visited trie nodes. If the lookup
+    /// was cut short, some matching wildcard filters might be missing from the result.
     pub complete: bool,
 }
 
@@ -108,7 +117,7 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
         }
     }
 
-    /// Returns the number of pairs of a filter and a key.
+    /// Returns the number of entries, counting each (filter, key) pair once.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -129,27 +138,27 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
         self.nodes.len()
     }
 
-    /// Returns every filter with its keys, ordered by filter and then by key.
+    /// Iterates over all topic filters in order, each with its key-value pairs sorted by key.
     pub fn iter(&self) -> impl Iterator<Item = (&TopicFilter, impl Iterator<Item = (K, &V)>)> {
         self.filters
             .iter()
             .map(|(filter, slot)| (filter, self.slots.get(*slot).into_iter().flat_map(Keys::iter)))
     }
 
-    /// Returns the filters behind the filter `after`, in the order of their bytes.
+    /// Returns the topic filters that sort after the given string, in byte order.
     pub fn filters_after(&self, after: &str) -> impl Iterator<Item = &TopicFilter> {
         let filters = self.filters.range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
         filters.map(|(filter, _)| filter)
     }
 
-    /// Returns the value that belongs to a filter and a key.
+    /// Returns the value stored for the pair (`filter`, `key`), if any.
     pub fn get(&self, filter: &TopicFilter, key: K) -> Option<&V> {
         self.slots.get(*self.filters.get(filter)?)?.get(key)
     }
 
-    /// Stores a value for a filter and a key.
+    /// Stores `value` for the pair (`filter`, `key`).
     ///
-    /// * Returns the earlier value of the pair, if there was one.
+    /// * Returns the previous value for this filter and key, if any.
     pub fn insert(&mut self, filter: &TopicFilter, key: K, value: V) -> Option<V> {
         let slot = match self.filters.get(filter) {
             Some(slot) => *slot,
@@ -167,9 +176,9 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
         before
     }
 
-    /// Removes the value that belongs to a filter and a key.
+    /// Removes the entry for the pair (`filter`, `key`) from the index.
     ///
-    /// * Returns the value of the removed pair, if the pair existed.
+    /// * Returns the removed value, if the entry existed.
     pub fn remove(&mut self, filter: &TopicFilter, key: K) -> Option<V> {
         let slot = *self.filters.get(filter)?;
         let keys = self.slots.get_mut(slot)?;
@@ -185,7 +194,7 @@ impl<K: Copy + Ord, V> TopicIndex<K, V> {
         Some(value)
     }
 
-    /// Finds the keys of all filters that match `name`.
+    /// Finds the entries of all filters that match the topic `name`.
     ///
     /// * `budget`: maximum number of trie nodes to visit, usually [`LOOKUP_BUDGET`].
     pub fn lookup(&self, name: &TopicName, budget: usize) -> Lookup<'_, K, V> {
@@ -355,8 +364,9 @@ impl<K: Copy + Ord, V> Keys<K, V> {
         match list.binary_search_by_key(&key, |(key, _)| *key) {
             Ok(at) => return Some(core::mem::replace(&mut list[at].1, value)),
             Err(at) => {
-                // Reserve space for a single key, because most filters have only one. Rust would
-                // otherwise reserve space for four keys, which doubles the memory of a filter.
+                // Allocate room for exactly one entry, because most topic filters have only one
+                // subscriber. By default, `Vec` would allocate room for four entries, which would
+                // double the index's memory use per filter.
                 if list.is_empty() {
                     list.reserve_exact(1);
                 }
@@ -407,8 +417,8 @@ mod tests {
         found.matches.into_iter().map(|(key, _)| key).collect()
     }
 
-    /// Returns the sizes of all parts of the index. After the last removal, only the root of the
-    /// trie must be left.
+    /// Returns the size of each internal collection of the index. After every filter has been
+    /// removed, only the trie's root should remain.
     fn remains(index: &TopicIndex<u8, u32>) -> (usize, usize, usize, usize, usize) {
         let TopicIndex { filters, slots, nodes, edges, levels, .. } = index;
         (filters.len(), slots.len(), nodes.len(), edges.len(), levels.len())
@@ -444,7 +454,8 @@ mod tests {
     #[test]
     fn a_budget_ends_a_lookup() {
         let mut index = TopicIndex::new();
-        // The filters have 12 levels, each `a` or `+`, with at most 8 wildcards.
+        // Insert every 12-level topic filter that is made up of `a` and `+` and has at most 8
+        // wildcards.
         for bits in 0..1_u32 << 12 {
             let level = |at: u32| if bits >> at & 1 == 0 { "a" } else { "+" };
             let levels: Vec<&str> = (0..12).map(level).collect();
@@ -506,7 +517,7 @@ mod tests {
                 }
                 prop_assert_eq!(index.len(), naive.len());
             }
-            // The index gives the same matches if the pairs are inserted in another order.
+            // Inserting the same entries in reverse order must not change the lookup results.
             let mut again = TopicIndex::new();
             for ((filter, key), value) in naive.iter().rev() {
                 again.insert(filter, *key, *value);

@@ -1,5 +1,5 @@
-//! MQTT 3.1.1 and 5.0 without a socket, a clock or a broker. This crate contains the parts of the
-//! protocol that concern one connection and one client's session.
+//! A sans-I/O implementation of MQTT 3.1.1 and 5.0, with no sockets, clock or broker. This crate
+//! contains the parts of the protocol that concern one connection and one client's session.
 //!
 //! | question | answered by |
 //! |---|---|
@@ -10,21 +10,22 @@
 //! | what does the client still have to get? | [`Session`] |
 //! | how does a client behave? | [`Client`] |
 //!
-//! A codec library parses and writes the packets. Only the files `wire_in`, `wire_out` and
-//! `wire_properties` use the codec library. `wire_in`, `wire_out` and `wire_properties` also refuse
-//! faulty packets that the codec library accepts. The broker, which uses this crate, is responsible
+//! A codec library parses and writes the packets. Only the modules `wire_in`, `wire_out` and
+//! `wire_properties` use the codec library. The `wire_*` modules add their own checks, because the
+//! codec library accepts some invalid packets. The broker, which uses this crate, is responsible
 //! for accounts, routes, retained messages, wills and the storage of sessions.
 //!
 //! # A connection and its session
 //!
-//! A [`Connection`] converts received bytes into events, and packets into bytes to send. After
-//! every call, call `poll_event` and `poll_transmit` until both return `None`, and set a timer for
-//! `poll_timeout`. The broker answers a CONNECT with `accept` or `refuse`. The connection reads no
-//! further packets until the broker has answered the CONNECT.
+//! A [`Connection`] converts received bytes into events, and packets into bytes to send. Whenever
+//! you pass input to a connection, call `poll_event` and `poll_transmit` until both return `None`.
+//! Then set a timer for the deadline that `poll_timeout` returns. The broker responds to a CONNECT
+//! by calling `accept` or `refuse`. The connection reads no further packets until the broker has
+//! responded to the CONNECT.
 //!
-//! A [`Session`] decides which message is sent, and under which packet id. A session knows only the
-//! names of messages, not their contents. The [`SessionState`] of a session can be stored, and can
-//! be moved to another node.
+//! A [`Session`] decides which message to send next, and assigns its packet id. A session holds
+//! only handles to messages, not their contents. A session's [`SessionState`] can be persisted, or
+//! moved to another node.
 //!
 //! ```
 //! use bytes::BytesMut;
@@ -69,24 +70,25 @@
 //!
 //! # What a session promises
 //!
-//! If the caller stores the state of a session, the session loses no QoS 1 message and delivers no
-//! QoS 2 message twice. The caller must store a client's message before it sends the PUBACK or
-//! PUBREC. The caller must store a remembered QoS 2 packet id together with the message.
+//! As long as the caller persists the session state, a session never loses a QoS 1 message and
+//! never delivers a QoS 2 message twice. The caller must persist a client's message before sending
+//! the PUBACK or PUBREC. For a QoS 2 message, the caller must persist the packet id together with
+//! the message.
 //!
-//! A session sends no message twice on one connection. A session has no retry timer, because MQTT
-//! 5.0 §4.4 forbids that. After a reconnect, the session sends the unacknowledged messages again,
-//! in order and with the DUP flag.
+//! A session never sends a message twice on the same connection. A session has no retry timer,
+//! because MQTT 5.0 §4.4 allows resending only after a reconnect. After a reconnect, the session
+//! sends the unacknowledged messages again, in order and with the DUP flag.
 //!
 //! # Limits
 //!
-//! Each limit of this crate has a name: [`MAX_CONNECT_BYTES`], [`MAX_CONTROL_BYTES`],
-//! [`MAX_PROPERTY_BYTES`], [`MAX_TOPIC_BYTES`], [`MAX_NAME_LEVELS`], [`MAX_FILTER_LEVELS`],
-//! [`MAX_WILDCARDS`], [`LOOKUP_BUDGET`], [`ConnectionConfig`], [`SessionLimits`]. The metrics count
-//! input above a limit under the name that [`CloseCause::name`], [`PacketError::name`] or
-//! [`TopicError::name`] returns.
+//! The fixed limits are [`MAX_CONNECT_BYTES`], [`MAX_CONTROL_BYTES`], [`MAX_PROPERTY_BYTES`],
+//! [`MAX_TOPIC_BYTES`], [`MAX_NAME_LEVELS`], [`MAX_FILTER_LEVELS`], [`MAX_WILDCARDS`] and
+//! [`LOOKUP_BUDGET`]. The configurable limits are fields of [`ConnectionConfig`] and
+//! [`SessionLimits`]. When input exceeds a limit, the violation is counted in the metrics. The
+//! metric label comes from [`CloseCause::name`], [`PacketError::name`] or [`TopicError::name`].
 //!
-//! This crate refuses enhanced authentication with 0x8C, and refuses MQTT 3.1 with return code 1.
-//! The codec library refuses passwords without a user name.
+//! This crate rejects enhanced authentication with reason code 0x8C, and rejects MQTT 3.1 with
+//! return code 1. The codec library rejects a password without a user name.
 
 mod acl;
 mod alias;

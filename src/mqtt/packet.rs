@@ -13,7 +13,7 @@ use crate::{ReasonCode, TopicName};
 /// A packet identifier, from 1 to 65,535.
 pub type PacketId = NonZeroU16;
 
-/// User properties: pairs of a name and a value, in order, that have no meaning for MQTT itself.
+/// User properties: an ordered list of name-value pairs that MQTT itself does not interpret.
 pub type UserProperties = Vec<(String, String)>;
 
 /// A version of MQTT that this crate supports.
@@ -25,7 +25,7 @@ pub enum Version {
     V5,
 }
 
-/// Quality of service: how often a message can arrive.
+/// Quality of service: the delivery guarantee for a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Qos {
@@ -69,33 +69,36 @@ impl Qos {
 pub enum Packet {
     /// Client to server: the first packet of a connection.
     Connect(Box<Connect>),
-    /// Server to client: the answer to a CONNECT.
+    /// Server to client: the response to a CONNECT.
     Connack(Box<Connack>),
-    /// Both directions: an application message.
+    /// An application message, sent by either the client or the server.
     Publish(Publish),
-    /// Both directions: the answer to a QoS 1 message.
+    /// The acknowledgement of a QoS 1 message, sent by either the client or the server.
     Puback(Ack),
-    /// Both directions: the first answer to a QoS 2 message.
+    /// The first acknowledgement of a QoS 2 message, sent by either the client or the server.
     Pubrec(Ack),
-    /// Both directions: the sender releases the packet id of a QoS 2 message.
+    /// The response to a PUBREC, sent by either the client or the server. A PUBREL releases the
+    /// packet id of a QoS 2 message.
     Pubrel(Ack),
-    /// Both directions: the last answer to a QoS 2 message.
+    /// The final acknowledgement of a QoS 2 message, sent by either the client or the server.
     Pubcomp(Ack),
-    /// Client to server: asks for subscriptions.
+    /// Client to server: creates subscriptions.
     Subscribe(Subscribe),
-    /// Server to client: the answer to a SUBSCRIBE.
+    /// Server to client: the response to a SUBSCRIBE.
     Suback(Suback),
-    /// Client to server: ends subscriptions.
+    /// Client to server: removes subscriptions.
     Unsubscribe(Unsubscribe),
-    /// Server to client: the answer to an UNSUBSCRIBE, without reason codes in 3.1.1.
+    /// Server to client: the response to an UNSUBSCRIBE, without reason codes in MQTT 3.1.1.
     Unsuback(Suback),
     /// Client to server: asks for a PINGRESP.
     Pingreq,
-    /// Server to client: the answer to a PINGREQ.
+    /// Server to client: the response to a PINGREQ.
     Pingresp,
-    /// Both directions in 5.0, client to server in 3.1.1: ends the connection.
+    /// A DISCONNECT ends the connection. In MQTT 3.1.1 only the client sends this packet, but in
+    /// 5.0 the server can too.
     Disconnect(Disconnect),
-    /// Both directions, only in 5.0: a step of enhanced authentication.
+    /// One step of enhanced authentication (MQTT 5.0 only), sent by either the client or the
+    /// server.
     Auth(Auth),
 }
 
@@ -145,8 +148,8 @@ pub enum PacketKind {
 }
 
 impl PacketKind {
-    /// Returns the kind for the upper four bits of a fixed header, or `None` for the reserved value
-    /// 0.
+    /// Converts the upper four bits of a fixed header into a `PacketKind`. Returns `None` for the
+    /// reserved packet type 0.
     pub const fn from_u8(kind: u8) -> Option<Self> {
         Some(match kind {
             1 => Self::Connect,
@@ -180,7 +183,7 @@ pub struct Connect {
     /// Whether the server must discard an earlier session of this client id. In 3.1.1, the session
     /// of a client with a clean start ends with the connection.
     pub clean_start: bool,
-    /// Keep-alive: longest time between two packets of the client, in seconds (0: no limit).
+    /// Keep-alive: the maximum time between two packets from the client, in seconds (0: no limit).
     pub keep_alive_secs: u16,
     /// User name of the client's account.
     pub username: Option<String>,
@@ -193,11 +196,12 @@ pub struct Connect {
 }
 
 impl Connect {
-    /// Returns how many seconds the session outlives the connection. `Some(0)` means that the
-    /// session ends with the connection, and `None` that it never ends.
+    /// Returns how long the server keeps the session after the client disconnects, in seconds.
+    /// `Some(0)` means that the session ends with the connection. `None` means that the session
+    /// never expires.
     ///
-    /// * `v311`: the result for a 3.1.1 client that keeps its session, because MQTT 3.1.1 has no
-    ///   session expiry.
+    /// * `v311`: the session expiry interval, in seconds, that applies to persistent MQTT 3.1.1
+    ///   sessions. In MQTT 3.1.1, a client has no way to request a session expiry interval.
     pub fn session_expiry_secs(&self, v311: Option<u32>) -> Option<u32> {
         match (self.version, self.clean_start) {
             (Version::V311, true) => Some(0),
@@ -211,7 +215,7 @@ impl Connect {
     }
 }
 
-/// A password, as the client has sent it. The password is never printed.
+/// The raw password from a client's CONNECT. The password is never printed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(pub Bytes);
 
@@ -221,7 +225,7 @@ impl fmt::Debug for Password {
     }
 }
 
-/// Properties of a CONNECT packet. A property with the value `None` has the default of the
+/// Properties of a CONNECT packet. A property that is `None` takes the default value from the MQTT
 /// specification.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConnectProperties {
@@ -234,14 +238,16 @@ pub struct ConnectProperties {
     pub maximum_packet_size: Option<u32>,
     /// How many topic aliases the client accepts (`None`: 0).
     pub topic_alias_maximum: Option<u16>,
-    /// Whether the client asks for response information (`None`: no).
+    /// Whether the client asks the server to include the Response Information property in the
+    /// CONNACK (default: false).
     pub request_response_information: Option<bool>,
-    /// Whether the server is allowed to send reason strings and user properties with any packet
-    /// (`None`: yes).
+    /// If false, the server must leave reason strings and user properties out of all packets except
+    /// PUBLISH, CONNACK and DISCONNECT. The default is true.
     pub request_problem_information: Option<bool>,
-    /// Method of enhanced authentication.
+    /// The Authentication Method property, which names the mechanism for MQTT 5.0 enhanced
+    /// authentication.
     pub authentication_method: Option<String>,
-    /// First data for enhanced authentication.
+    /// The Authentication Data property, with which the client begins enhanced authentication.
     pub authentication_data: Option<Bytes>,
     /// User properties of the packet.
     pub user: UserProperties,
@@ -258,8 +264,8 @@ pub struct Will {
     pub qos: Qos,
     /// Whether the server retains the will.
     pub retain: bool,
-    /// How many seconds the server waits for the client's return before it publishes the will
-    /// (always 0 in 3.1.1).
+    /// How many seconds the server waits for the client to reconnect before publishing the will
+    /// (always 0 in MQTT 3.1.1).
     pub delay_secs: u32,
     /// Properties of the will.
     pub properties: MessageProperties,
@@ -274,35 +280,38 @@ pub struct MessageProperties {
     pub message_expiry_secs: Option<u32>,
     /// The type of the payload: a MIME type, or another name that both sides know.
     pub content_type: Option<String>,
-    /// The topic to which an answer to this message should be published.
+    /// The topic on which a response to this message should be published.
     pub response_topic: Option<TopicName>,
-    /// Data that an answer to this message should repeat.
+    /// Opaque data that the responder copies into its response, so that the requester can match the
+    /// response to the request.
     pub correlation_data: Option<Bytes>,
     /// User properties of the message.
     pub user: UserProperties,
 }
 
-/// A CONNACK packet, with which the server answers a CONNECT.
+/// A CONNACK packet: the server's response to a CONNECT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Connack {
-    /// Whether the server still had a session of the client.
+    /// Whether the server has resumed an existing session for the client.
     pub session_present: bool,
-    /// Success, or the reason why the server refuses the connection.
+    /// The reason code, which says whether the server accepted the connection and, if not, why.
     pub reason: ReasonCode,
     /// Properties of the CONNACK in MQTT 5.0.
     pub properties: ConnackProperties,
 }
 
-/// Properties of a CONNACK packet. A property with the value `None` has the default of the
+/// Properties of a CONNACK packet. A property that is `None` takes the default value from the MQTT
 /// specification.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConnackProperties {
-    /// The session expiry in seconds; `None` if the server accepts the client's request.
+    /// The session expiry in seconds; `None` if the server accepts the value that the client
+    /// requested.
     pub session_expiry_secs: Option<u32>,
     /// Maximum number of unacknowledged QoS 1 and 2 messages to the server, at least 1 (`None`:
     /// 65,535).
     pub receive_maximum: Option<u16>,
-    /// Highest QoS that the server supports, 0 or 1 (`None`: 2).
+    /// The highest QoS that the server supports, 0 or 1. A server that supports QoS 2 omits the
+    /// Maximum QoS property.
     pub maximum_qos: Option<u8>,
     /// Whether the server supports retained messages (`None`: yes).
     pub retain_available: Option<bool>,
@@ -312,7 +321,7 @@ pub struct ConnackProperties {
     pub assigned_client_id: Option<String>,
     /// How many topic aliases the server accepts (`None`: 0).
     pub topic_alias_maximum: Option<u16>,
-    /// Explanation of the reason code, as text for people.
+    /// Human-readable explanation of the reason code.
     pub reason_string: Option<String>,
     /// Whether topic filters can have wildcards (`None`: yes).
     pub wildcard_subscription_available: Option<bool>,
@@ -322,11 +331,13 @@ pub struct ConnackProperties {
     pub shared_subscription_available: Option<bool>,
     /// Keep-alive in seconds that the client must use instead of its own value.
     pub server_keep_alive_secs: Option<u16>,
-    /// A text from which the client can create response topics.
+    /// The Response Information property: a string, typically a topic prefix, from which the client
+    /// can build response topics.
     pub response_information: Option<String>,
     /// Another server that the client should use.
     pub server_reference: Option<String>,
-    /// Method of enhanced authentication.
+    /// The Authentication Method property, which names the mechanism for MQTT 5.0 enhanced
+    /// authentication.
     pub authentication_method: Option<String>,
     /// Data for enhanced authentication.
     pub authentication_data: Option<Bytes>,
@@ -344,13 +355,13 @@ pub struct Publish {
     /// Quality of service and packet id of the message.
     pub delivery: Delivery,
     /// In a message from a client, the retain flag asks the server to keep the message for later
-    /// subscribers. In a message to a client, the retain flag says that the server had stored the
-    /// message.
+    /// subscribers. When the server sets the retain flag, it tells the subscriber that this is a
+    /// retained message.
     pub retain: bool,
     /// Properties of the message.
     pub properties: MessageProperties,
-    /// Identifiers of the subscriptions that the message matched, from 1 to 268,435,455. Only a
-    /// server sends subscription identifiers in a PUBLISH.
+    /// The identifiers of the subscriptions that the message matched. Each subscription identifier
+    /// is between 1 and 268,435,455. Only a server sends subscription identifiers in a PUBLISH.
     pub subscription_ids: Vec<u32>,
 }
 
@@ -399,7 +410,7 @@ impl Delivery {
         }
     }
 
-    /// Returns the packet id, if the quality of service has one.
+    /// Returns the packet id of a QoS 1 or 2 message, or `None` for QoS 0.
     pub const fn packet_id(self) -> Option<PacketId> {
         match self {
             Self::AtMostOnce => None,
@@ -425,7 +436,7 @@ pub struct Ack {
     pub packet_id: PacketId,
     /// The reason code, which is always [`ReasonCode::Success`] in 3.1.1.
     pub reason: ReasonCode,
-    /// Explanation of the reason code, as text for people.
+    /// Human-readable explanation of the reason code.
     pub reason_string: Option<String>,
     /// User properties of the packet.
     pub user: UserProperties,
@@ -452,9 +463,9 @@ pub struct Subscribe {
     pub user: UserProperties,
 }
 
-/// One requested subscription in a SUBSCRIBE. The filter can be any text, so parse it with
-/// [`crate::Subscription::parse`]. The server must refuse only those requests of a SUBSCRIBE whose
-/// filter is invalid.
+/// One requested subscription in a SUBSCRIBE. The filter is an unvalidated string, so parse it with
+/// [`crate::Subscription::parse`]. An invalid filter must fail only its own subscription, not the
+/// whole SUBSCRIBE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscribeRequest {
     /// A topic filter, or `$share/{group}/{filter}` for a shared subscription.
@@ -497,25 +508,25 @@ pub struct Suback {
     /// One reason code for each filter. The list is empty only in a 3.1.1 UNSUBACK, which has no
     /// reason codes.
     pub reasons: Vec<ReasonCode>,
-    /// Explanation of the reason codes, as text for people.
+    /// Human-readable explanation of the reason codes.
     pub reason_string: Option<String>,
     /// User properties of the packet.
     pub user: UserProperties,
 }
 
 impl Suback {
-    /// Creates an answer that has only a packet id and reason codes.
+    /// Creates a SUBACK or UNSUBACK that has only a packet id and reason codes.
     pub const fn new(packet_id: PacketId, reasons: Vec<ReasonCode>) -> Self {
         Self { packet_id, reasons, reason_string: None, user: Vec::new() }
     }
 }
 
-/// An UNSUBSCRIBE packet, with which a client ends subscriptions.
+/// An UNSUBSCRIBE packet, which a client sends to remove subscriptions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unsubscribe {
     /// The packet id that the UNSUBACK must have.
     pub packet_id: PacketId,
-    /// The topic filters in order, as unchecked texts. An UNSUBSCRIBE has at least one topic
+    /// The topic filters in order, as unvalidated strings. An UNSUBSCRIBE has at least one topic
     /// filter.
     pub filters: Vec<String>,
     /// User properties of the packet.
@@ -527,9 +538,9 @@ pub struct Unsubscribe {
 pub struct Disconnect {
     /// The reason code, which is always [`ReasonCode::Success`] in 3.1.1.
     pub reason: ReasonCode,
-    /// A new session expiry in seconds, which only a client sends.
+    /// A new session expiry interval, in seconds. Only a client is allowed to send this property.
     pub session_expiry_secs: Option<u32>,
-    /// Explanation of the reason code, as text for people.
+    /// Human-readable explanation of the reason code.
     pub reason_string: Option<String>,
     /// Another server that the client should use.
     pub server_reference: Option<String>,
@@ -555,12 +566,12 @@ impl Disconnect {
 pub struct Auth {
     /// The reason code: success, continue, or authenticate again.
     pub reason: ReasonCode,
-    /// The authentication method. The authentication method can be missing only if the reason code
-    /// is success.
+    /// The authentication method. An AUTH packet must name the method unless its reason code is
+    /// success.
     pub method: Option<String>,
-    /// The data for the authentication method.
+    /// The Authentication Data property, whose format is defined by the authentication method.
     pub data: Option<Bytes>,
-    /// Explanation of the reason code, as text for people.
+    /// Human-readable explanation of the reason code.
     pub reason_string: Option<String>,
     /// User properties of the packet.
     pub user: UserProperties,

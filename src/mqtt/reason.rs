@@ -1,10 +1,10 @@
-//! The reason codes of MQTT. A reason code is one byte that says why a request was granted or
-//! refused.
+//! The reason codes of MQTT. A reason code is a single byte that reports whether a request
+//! succeeded, or why it failed.
 //!
-//! All packets use the same enum for their reason codes. Encoding and decoding check which packet
-//! can carry which code. MQTT 3.1.1 has only six return codes for CONNACK and one failure code for
-//! SUBACK. This file converts between the codes of 3.1.1 and the reason codes of 5.0. Source: MQTT
-//! 5.0 §2.4, MQTT 3.1.1 §3.2.2.3 and §3.9.3.
+//! All packets use the same enum for their reason codes. The encoder and the decoder check that
+//! each reason code is allowed in its packet type. MQTT 3.1.1 has only six return codes for CONNACK
+//! and one failure code for SUBACK. This file converts between the codes of 3.1.1 and the reason
+//! codes of 5.0. Source: MQTT 5.0 §2.4, MQTT 3.1.1 §3.2.2.3 and §3.9.3.
 
 macro_rules! reason_codes {
     ($($(#[doc = $doc:literal])* $name:ident = $code:literal, $metric:literal;)*) => {
@@ -40,7 +40,8 @@ macro_rules! reason_codes {
 }
 
 reason_codes! {
-    /// Success, a normal disconnection, or granted QoS 0.
+    /// The operation succeeded. In a DISCONNECT this code means a normal disconnection, and in a
+    /// SUBACK it means that QoS 0 was granted.
     Success = 0x00, "success";
     /// The server has granted QoS 1 for a subscription.
     GrantedQos1 = 0x01, "granted_qos_1";
@@ -50,19 +51,19 @@ reason_codes! {
     DisconnectWithWill = 0x04, "disconnect_with_will";
     /// The message was accepted, but no subscription matches it.
     NoMatchingSubscribers = 0x10, "no_matching_subscribers";
-    /// The client was not subscribed to the filter in its UNSUBSCRIBE.
+    /// The client tried to unsubscribe from a topic filter that it was not subscribed to.
     NoSubscriptionExisted = 0x11, "no_subscription_existed";
     /// Enhanced authentication continues with another step.
     ContinueAuthentication = 0x18, "continue_authentication";
     /// The client starts a re-authentication.
     ReAuthenticate = 0x19, "re_authenticate";
-    /// An error for which the sender gives no reason.
+    /// The operation failed for an unspecified reason.
     UnspecifiedError = 0x80, "unspecified_error";
     /// The received bytes are not a valid packet.
     MalformedPacket = 0x81, "malformed_packet";
     /// The packet is well-formed, but the protocol does not allow it at this point.
     ProtocolError = 0x82, "protocol_error";
-    /// The packet is valid, but this implementation refuses it.
+    /// The packet is valid, but this implementation does not accept it.
     ImplementationSpecificError = 0x83, "implementation_specific_error";
     /// The name or the level of the protocol is not supported.
     UnsupportedProtocolVersion = 0x84, "unsupported_protocol_version";
@@ -70,7 +71,7 @@ reason_codes! {
     ClientIdentifierNotValid = 0x85, "client_identifier_not_valid";
     /// The user name or the password is wrong.
     BadUserNameOrPassword = 0x86, "bad_user_name_or_password";
-    /// The client is known, but it is not allowed to do this.
+    /// The client is not authorized to perform this operation.
     NotAuthorized = 0x87, "not_authorized";
     /// The server cannot serve clients now.
     ServerUnavailable = 0x88, "server_unavailable";
@@ -96,13 +97,13 @@ reason_codes! {
     PacketIdentifierNotFound = 0x92, "packet_identifier_not_found";
     /// There are more unacknowledged messages than the receiver allows.
     ReceiveMaximumExceeded = 0x93, "receive_maximum_exceeded";
-    /// The packet uses a topic alias that was not agreed.
+    /// The packet uses a topic alias that the receiver does not allow.
     TopicAliasInvalid = 0x94, "topic_alias_invalid";
     /// The packet is larger than the receiver allows.
     PacketTooLarge = 0x95, "packet_too_large";
     /// Too many messages were sent in too short a time.
     MessageRateTooHigh = 0x96, "message_rate_too_high";
-    /// A quota of the server or the client is used up.
+    /// The server or the client has exceeded an implementation-defined or administrative limit.
     QuotaExceeded = 0x97, "quota_exceeded";
     /// An operator has closed the connection.
     AdministrativeAction = 0x98, "administrative_action";
@@ -110,11 +111,11 @@ reason_codes! {
     PayloadFormatInvalid = 0x99, "payload_format_invalid";
     /// The server does not support retained messages.
     RetainNotSupported = 0x9A, "retain_not_supported";
-    /// The QoS is higher than the maximum of the server.
+    /// The server does not support the requested QoS level.
     QosNotSupported = 0x9B, "qos_not_supported";
-    /// The client should use another server for now.
+    /// The client should temporarily use another server.
     UseAnotherServer = 0x9C, "use_another_server";
-    /// The client should use another server from now on.
+    /// The client should permanently use another server.
     ServerMoved = 0x9D, "server_moved";
     /// The server does not support shared subscriptions.
     SharedSubscriptionsNotSupported = 0x9E, "shared_subscriptions_not_supported";
@@ -129,7 +130,7 @@ reason_codes! {
 }
 
 impl ReasonCode {
-    /// Returns the reason code as the byte that a packet contains.
+    /// Returns the numeric value that represents this reason code on the wire.
     pub const fn as_u8(self) -> u8 {
         self as u8
     }
@@ -139,8 +140,8 @@ impl ReasonCode {
         self.as_u8() >= 0x80
     }
 
-    /// Returns the return code for a 3.1.1 CONNACK, from 0 to 5. A reason code that 3.1.1 does not
-    /// have becomes 3, "server unavailable".
+    /// Returns the return code for a 3.1.1 CONNACK, from 0 to 5. A reason code with no MQTT 3.1.1
+    /// equivalent maps to return code 3, "server unavailable".
     pub const fn to_v311_connack(self) -> u8 {
         match self.as_u8() {
             0x00 => 0,
@@ -154,8 +155,8 @@ impl ReasonCode {
         }
     }
 
-    /// Returns the reason code for the return code of a 3.1.1 CONNACK, or `None` for numbers above
-    /// 5.
+    /// Converts an MQTT 3.1.1 CONNACK return code to the equivalent MQTT 5.0 reason code. Returns
+    /// `None` if `code` is above 5.
     pub const fn from_v311_connack(code: u8) -> Option<Self> {
         match code {
             0 => Some(Self::Success),

@@ -1,61 +1,75 @@
-//! The route table: for each topic filter, the other nodes that have a subscriber.
+//! The route table, which maps each topic filter to the other nodes that have a subscriber for that
+//! filter.
 //!
-//! Each copy of a node's filters has a [`Seat`], which is one bit in every row of the table. A copy
-//! is dropped in constant time, and [`RouteTable::sweep`] frees its rows in small steps afterwards.
-//! No operation therefore takes long, even with millions of rows.
+//! The table holds a copy of each remote node's set of topic filters. The table stores sets of
+//! nodes as bitmasks, and a [`Seat`] is the bit that stands for one remote node. The table has one
+//! row per topic filter, with a bitmask of the nodes that subscribe to that filter. Dropping all of
+//! a node's routes takes constant time, because they are only marked as stale.
+//! [`RouteTable::sweep`] later removes the stale routes in small batches. Every table operation
+//! therefore stays fast, even with millions of rows.
 
 use core::ops::Bound;
 use std::collections::BTreeMap;
 
 use crate::{LOOKUP_BUDGET, TopicFilter, TopicIndex, TopicName};
 
-/// Number of rows that one step of the sweep examines.
+/// Number of route table rows that one call to `RouteTable::sweep` examines.
 const SWEEP_ROWS: usize = 512;
 
-/// Identifies one set of filters in a [`RouteTable`].
+/// The bit that represents one remote node in the bitmasks of a [`RouteTable`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seat(u32);
 
-/// A set of [`Seat`]s.
+/// A set of remote nodes, stored as a bitmask with one [`Seat`] bit per node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seats(u32);
 
 impl Seats {
-    /// Whether the set contains this seat.
+    /// Whether this set contains the given remote node.
     pub const fn contains(self, seat: Seat) -> bool {
         self.0 & seat.0 != 0
     }
 }
 
-/// Up to 32 sets of topic filters, which one lookup searches together.
+/// Records which topic filters each remote node subscribes to, for up to 32 nodes. A single lookup
+/// finds all the nodes that subscribe to a topic.
 #[derive(Debug, Default)]
 pub struct RouteTable {
     rows: BTreeMap<Box<str>, u32>,
-    /// A second copy of the rows whose filter has a wildcard.
+    /// A search index over the topic filters that contain a wildcard. The index maps each wildcard
+    /// filter to a bitmask of the nodes that subscribe to the filter. The `rows` map also stores
+    /// the bitmask of each wildcard filter.
     wildcards: TopicIndex<(), u32>,
-    /// The seats in use.
+    /// The remote nodes that are currently in the route table, as a bitmask.
     taken: u32,
-    /// The seats that were given up, and whose bits may remain in rows.
+    /// A bitmask of the nodes that have been removed but might still have routes in the table. The
+    /// `sweep` method deletes these leftover routes.
     left: u32,
-    /// The seats that the running sweep frees, and the last row that it has examined.
+    /// The position at which the next call to `sweep` resumes. The `u32` is a bitmask that selects
+    /// the nodes whose routes are being deleted. The string is the last topic filter that was
+    /// examined.
     sweeping: Option<(u32, Box<str>)>,
 }
 
 impl RouteTable {
-    /// Begins an empty set of filters. Returns `None` if all seats are in use or not swept yet.
+    /// Adds a remote node with no routes to the table, and returns the bit that stands for the
+    /// node. Returns `None` if the table already holds 32 nodes. A removed node still counts
+    /// towards the limit of 32 nodes until its subscriptions have been deleted by `sweep`.
     pub fn take_seat(&mut self) -> Option<Seat> {
         let bit = 1_u32.checked_shl((self.taken | self.left).trailing_ones())?;
         self.taken |= bit;
         Some(Seat(bit))
     }
 
-    /// Drops a set of filters. Call [`Self::sweep`] afterwards to free the memory.
+    /// Removes a remote node from the route table, so that lookups no longer return it. Call
+    /// [`Self::sweep`] afterwards to free the memory.
     pub const fn leave(&mut self, seat: Seat) {
         self.taken &= !seat.0;
         self.left |= seat.0;
     }
 
-    /// Adds a filter to a set. Returns false if the set had it already.
+    /// Records that the given remote node subscribes to `filter`. Returns false if the table
+    /// already contained this route.
     pub fn insert(&mut self, filter: &TopicFilter, seat: Seat) -> bool {
         let bits = self.rows.entry(filter.as_str().into()).or_default();
         let is_new = *bits & seat.0 == 0;
@@ -66,7 +80,8 @@ impl RouteTable {
         is_new
     }
 
-    /// Removes a filter from a set. Returns false if the set did not have it.
+    /// Records that the given remote node no longer subscribes to `filter`. Returns false if the
+    /// table did not contain this route.
     pub fn remove(&mut self, filter: &TopicFilter, seat: Seat) -> bool {
         self.clear(filter, seat.0)
     }
@@ -84,8 +99,9 @@ impl RouteTable {
         was_there
     }
 
-    /// Returns the sets with a filter that matches `name`. If the search exceeds
-    /// [`LOOKUP_BUDGET`], the result contains all sets.
+    /// Returns the remote nodes that have a subscription matching the topic `name`. If matching the
+    /// wildcard filters takes more work than [`LOOKUP_BUDGET`] allows, the function returns all
+    /// remote nodes, so that no subscriber is missed.
     pub fn lookup(&self, name: &TopicName) -> Seats {
         let exact = self.rows.get(name.as_str()).copied().unwrap_or(0);
         let found = self.wildcards.lookup(name, LOOKUP_BUDGET);
@@ -93,7 +109,8 @@ impl RouteTable {
         Seats(if found.complete { bits & self.taken } else { self.taken })
     }
 
-    /// Returns the rows behind the filter `after`, in the order of their bytes.
+    /// Iterates over the routes, sorted bytewise by topic filter. The iteration starts at the first
+    /// filter that is greater than the given string.
     pub fn rows_after(&self, after: &str) -> impl Iterator<Item = (&str, Seats)> {
         let rows = self.rows.range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
         rows.map(|(filter, bits)| (&**filter, Seats(*bits)))
@@ -104,7 +121,7 @@ impl RouteTable {
         self.left != 0
     }
 
-    /// Frees some rows of the sets that were dropped.
+    /// Deletes the subscriptions of removed nodes from the route table, one small batch per call.
     pub fn sweep(&mut self) {
         if !self.needs_sweep() {
             return;

@@ -1,12 +1,14 @@
-//! Manages the messages of one client's session in both directions, by the rules of QoS 0, 1 and 2.
-//! A session is a value that can be stored and moved to another node.
+//! Tracks the messages of one client's session in both directions, following the QoS 0, 1 and 2
+//! protocols. A session is a plain value that can be persisted and moved to another node.
 //!
-//! A session outlives its connections. A session knows the waiting messages, and the packet ids of
-//! the messages in flight. A session also knows which QoS 2 packet ids the client has not released
-//! yet. The caller identifies each message by a value of type `M`. The session does not store the
-//! contents of messages. A message is sent again only after a reconnect. There is no retry timer,
-//! because both versions of the protocol forbid it. The same calls always change a session in the
-//! same way, so the replicated state can contain sessions. Source: MQTT 5.0 §4.3, §4.4, §4.6, §4.9.
+//! A session outlives its connections. A session tracks the messages queued for the client, and the
+//! packet ids of the messages in flight. A session also tracks the incoming QoS 2 packet ids that
+//! the client has not released yet. The caller identifies each message by a handle of type `M`. The
+//! session does not store the contents of messages. A message is sent again only after a reconnect.
+//! There is no retry timer: MQTT 5.0 forbids resending on an open connection, and MQTT 3.1.1 does
+//! not require it. Given the same inputs, an MQTT session always ends up in the same state.
+//! Sessions can therefore be part of the Raft state machine without making the replicas diverge.
+//! Source: MQTT 5.0 §4.3, §4.4, §4.6, §4.9.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -18,15 +20,17 @@ use crate::{ReasonCode, SessionError};
 /// Limits of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionLimits {
-    /// Maximum number of QoS 1 and 2 messages that can be in flight to the client at once, below
-    /// 65,000. The effective limit is lower if the client's receive maximum is lower.
+    /// Maximum number of QoS 1 and 2 messages that can be in flight to the client at once. This
+    /// limit must be less than 65,000. The effective limit is lower if the client's receive maximum
+    /// is lower.
     pub max_inflight: u16,
-    /// Maximum number of QoS 2 packet ids of the client that can wait for a PUBREL. The default
-    /// allows all packet ids, because a 3.1.1 client can use them all at once. Each remembered
-    /// packet id needs a few bytes.
+    /// Maximum number of incoming QoS 2 packet ids that can be awaiting a PUBREL. The default limit
+    /// is 65,535, because an MQTT 3.1.1 client is allowed to have every packet id in flight at
+    /// once. This high limit is affordable, because a pending packet id occupies only a few bytes
+    /// of memory.
     pub max_awaiting_rel: usize,
-    /// Maximum number of messages that can wait to be sent, at least 1. If the queue is full, the
-    /// session drops the oldest waiting message.
+    /// Maximum number of messages queued for sending, at least 1. If the queue is full, the session
+    /// drops the oldest queued message.
     pub max_queue: usize,
     /// Whether the session keeps QoS 0 messages while the client is not connected.
     pub store_qos0: bool,
@@ -38,14 +42,14 @@ impl Default for SessionLimits {
     }
 }
 
-/// The part of a session that must be stored, and that another node needs to continue the session.
+/// The persistent part of a session. Another node needs this state to resume the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionState<M> {
     /// The packet id that was used last, or 0 if none was used yet.
     pub last_packet_id: u16,
     /// Messages in flight to the client, in the order in which they were first sent.
     pub inflight: Vec<Inflight<M>>,
-    /// Messages that wait to be sent, oldest first.
+    /// Messages queued for sending, oldest first.
     pub queue: VecDeque<Queued<M>>,
     /// QoS 2 packet ids that the client has not released yet.
     pub awaiting_rel: BTreeSet<PacketId>,
@@ -66,10 +70,11 @@ impl<M> Default for SessionState<M> {
     }
 }
 
-/// A message that waits to be sent.
+/// A message that is queued for sending.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Queued<M> {
-    /// Name of the message.
+    /// A handle that the caller uses to look up the message. The session does not store the message
+    /// itself.
     pub message: M,
     /// The quality of service of the message.
     pub qos: Qos,
@@ -90,7 +95,7 @@ pub struct Inflight<M> {
 pub enum Stage<M> {
     /// A QoS 1 message was sent, and a PUBACK will complete its delivery.
     AwaitPuback(M),
-    /// A QoS 2 message was sent, and a PUBREC will show that the client has received it.
+    /// A QoS 2 message has been sent, and the session is waiting for the client's PUBREC.
     AwaitPubrec(M),
     /// The client has received the QoS 2 message, and a PUBREL was sent. A PUBCOMP will release the
     /// packet id.
@@ -102,9 +107,9 @@ pub enum Stage<M> {
 pub enum Outgoing<M> {
     /// Send a PUBLISH with this message.
     Publish {
-        /// Name of the message.
+        /// The handle that the caller passed to `enqueue` to identify this message.
         message: M,
-        /// QoS and packet id of the message, and whether the message is a repetition.
+        /// QoS, packet id and DUP flag of the message.
         delivery: Delivery,
     },
     /// A PUBREL that must be sent again.
@@ -120,16 +125,17 @@ pub enum Incoming {
     Duplicate,
 }
 
-/// The result of an acknowledgement from the client.
+/// Tells the caller what to do after the session has handled a PUBREC from the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acked<M> {
-    /// The message that the client has received or refused. The caller can now delete this message.
+    /// The message that the client has received or rejected. The session no longer needs this
+    /// message, so the caller can delete the message's contents from its own storage.
     pub released: Option<M>,
     /// The PUBREL that must be sent, if there is one.
     pub pubrel: Option<Ack>,
 }
 
-/// The session of one client. [`SessionState`] is the part of a session that must be stored.
+/// The session of one client. [`SessionState`] is the part of a session that must be persisted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session<M> {
     limits: SessionLimits,
@@ -137,11 +143,12 @@ pub struct Session<M> {
     /// Maximum number of messages in flight on the current connection. `None` while there is no
     /// connection.
     window: Option<usize>,
-    /// Packet ids of messages that the session must repeat on the current connection.
+    /// Packet ids of the messages that the session must resend on the current connection.
     resend: VecDeque<PacketId>,
     /// Packet ids that a client uses for SUBSCRIBE and UNSUBSCRIBE on the current connection.
     reserved: BTreeSet<PacketId>,
-    /// Whether the peer might still repeat packets that it sent on an earlier connection.
+    /// Whether the other end of the connection has resumed its session, and so might resend packets
+    /// from an earlier connection.
     recovers: bool,
 }
 
@@ -151,9 +158,9 @@ impl<M: Clone> Session<M> {
         Self::unconnected(limits, SessionState::default())
     }
 
-    /// Restores a stored session, which is not connected yet.
+    /// Restores a stored session. The restored session starts out disconnected.
     ///
-    /// * Errors: if two messages of the stored state have the same packet id.
+    /// * Errors: if `state` contains two messages with the same packet id.
     pub fn restore(limits: SessionLimits, state: SessionState<M>) -> Result<Self, SessionError> {
         let mut ids = BTreeSet::new();
         for inflight in &state.inflight {
@@ -169,25 +176,25 @@ impl<M: Clone> Session<M> {
         Self { limits, state, window: None, resend, reserved, recovers: false }
     }
 
-    /// Returns the part of the session that must be stored.
+    /// Returns the part of the session that must be persisted.
     pub fn state(&self) -> &SessionState<M> {
         &self.state
     }
 
-    /// Returns the part of the session that must be stored, and drops the rest.
+    /// Consumes the session, and returns the part that must be persisted.
     pub fn into_state(self) -> SessionState<M> {
         self.state
     }
 
-    /// Whether the session is idle: it has no waiting messages, no messages in flight, and no
-    /// remembered packet ids.
+    /// Whether the session is idle: it has no queued messages, no messages in flight, and no packet
+    /// ids awaiting PUBREL.
     pub fn is_idle(&self) -> bool {
         let state = &self.state;
         state.inflight.is_empty() && state.queue.is_empty() && state.awaiting_rel.is_empty()
     }
 
-    /// Informs the session that a connection was opened for it. When a connection is opened, the
-    /// session sends all messages in flight again, in order.
+    /// Notifies the session that its client has connected. The session then resends all in-flight
+    /// messages, in order.
     ///
     /// * `receive_maximum`: the receive maximum of the client, from
     ///   [`crate::Connection::receive_maximum`].
@@ -199,14 +206,14 @@ impl<M: Clone> Session<M> {
         }
     }
 
-    /// Informs the session that the peer still has the session from an earlier connection. The peer
-    /// can repeat old packets, so an unknown packet id is not an error. Source: MQTT 5.0 §3.6.2.1,
-    /// §3.7.2.1.
+    /// Records that the other end of the connection has resumed its session from an earlier
+    /// connection. After a session is resumed, the other end might resend old packets, so an
+    /// unknown packet id is not an error. Source: MQTT 5.0 §3.6.2.1, §3.7.2.1.
     pub fn goes_on(&mut self) {
         self.recovers = true;
     }
 
-    /// Returns the answer to a packet with an unknown packet id.
+    /// Builds the acknowledgement for a packet with an unknown packet id.
     fn unknown(&self, packet_id: PacketId) -> Ack {
         let mismatch = ReasonCode::PacketIdentifierNotFound;
         Ack::new(packet_id, if self.recovers { ReasonCode::Success } else { mismatch })
@@ -225,8 +232,9 @@ impl<M: Clone> Session<M> {
 
     /// Queues a message for the client.
     ///
-    /// * Returns the dropped message, if there is one: the oldest message of a full queue, or
-    ///   `message` itself.
+    /// * Returns the message that had to be dropped, if any. A full queue drops its oldest message.
+    ///   If the client is offline and `store_qos0` is false, a new QoS 0 message is dropped instead
+    ///   of being queued.
     #[must_use = "the content of a dropped message must be deleted"]
     pub fn enqueue(&mut self, message: M, qos: Qos) -> Option<M> {
         if qos == Qos::AtMostOnce && self.window.is_none() && !self.limits.store_qos0 {
@@ -243,21 +251,23 @@ impl<M: Clone> Session<M> {
         dropped
     }
 
-    /// Drops the waiting QoS 0 messages to make room, and returns their number.
+    /// Drops the queued QoS 0 messages to make room, and returns how many were dropped.
     pub fn drop_qos0(&mut self) -> u64 {
         let before = self.state.queue.len();
         self.state.queue.retain(|queued| queued.qos != Qos::AtMostOnce);
         (before - self.state.queue.len()) as u64
     }
 
-    /// Returns the next packet to send. Returns `None` if nothing waits, if there is no connection,
-    /// or if too many messages are unacknowledged. Call this only while the connection is writable,
-    /// because the session marks the packet as sent.
+    /// Returns the next packet to send. Returns `None` if nothing is queued, if there is no
+    /// connection, or if too many messages are unacknowledged. The session assumes that the
+    /// returned packet is sent, so call this only while the connection is writable.
     pub fn poll_outgoing(&mut self) -> Option<Outgoing<M>> {
         self.poll_outgoing_as(|_| None)
     }
 
-    /// Like [`Self::poll_outgoing`]. A new QoS 2 message gets the id from `id_of`, if that is free.
+    /// Like [`Self::poll_outgoing`], but lets the caller choose the packet id of a new QoS 2
+    /// message. The callback `id_of` proposes a packet id. If the callback returns `None` or an id
+    /// that is already in use, the session picks the next free id.
     pub fn poll_outgoing_as(
         &mut self,
         id_of: impl FnOnce(&M) -> Option<PacketId>,
@@ -353,12 +363,13 @@ impl<M: Clone> Session<M> {
         stage
     }
 
-    /// Handles a PUBACK: the client has received a QoS 1 message. The delivery ends even if the
-    /// PUBACK contains an error code (§4.3.2).
+    /// Handles a PUBACK: the client has received a QoS 1 message. The message is not sent again,
+    /// even if the PUBACK contains an error code (§4.3.2).
     ///
-    /// * Returns the message, which the caller can now delete.
-    /// * Errors: if no message waits for this PUBACK. The caller decides whether to report the
-    ///   error to the client or to ignore the packet.
+    /// * Returns the acknowledged message's handle, which the caller originally passed to
+    ///   `enqueue`. The caller can now delete the message's contents from its own storage.
+    /// * Errors: if no in-flight QoS 1 message has this packet id. The caller decides whether to
+    ///   report the error to the client or to ignore the packet.
     pub fn handle_puback(&mut self, packet_id: PacketId) -> Result<M, SessionError> {
         let at = self.position(packet_id);
         let is_qos1 = |at: &usize| matches!(self.state.inflight[*at].stage, Stage::AwaitPuback(_));
@@ -371,7 +382,7 @@ impl<M: Clone> Session<M> {
         }
     }
 
-    /// Handles a PUBREC: the client has received a QoS 2 message, or has refused it permanently
+    /// Handles a PUBREC: the client has received a QoS 2 message, or has permanently rejected it
     /// with an error code.
     pub fn handle_pubrec(&mut self, packet_id: PacketId, reason: ReasonCode) -> Acked<M> {
         let unknown = Acked { released: None, pubrel: Some(self.unknown(packet_id)) };
@@ -409,12 +420,12 @@ impl<M: Clone> Session<M> {
         }
     }
 
-    /// Removes a message that [`Self::poll_outgoing`] has returned but the connection could not
-    /// send. For example, a message cannot be sent if it is larger than the client accepts. A
-    /// message that cannot be sent counts as delivered (MQTT 5.0 §3.1.2.11.4).
+    /// Removes a message that cannot be sent. Call this after [`Self::poll_outgoing`] has returned
+    /// the message. For example, a message cannot be sent if it is larger than the client accepts.
+    /// Such a message is treated as delivered (MQTT 5.0 §3.1.2.11.4).
     ///
-    /// * Returns the message, which the caller can now delete. Returns `None` if no message has
-    ///   this packet id.
+    /// * Returns the handle of the removed message. The caller can now delete the message's
+    ///   contents from its own storage. Returns `None` if no message has this packet id.
     pub fn abandon(&mut self, packet_id: PacketId) -> Option<M> {
         match self.remove(self.position(packet_id)?) {
             Stage::AwaitPuback(message) | Stage::AwaitPubrec(message) => Some(message),
@@ -422,12 +433,13 @@ impl<M: Clone> Session<M> {
         }
     }
 
-    /// Handles a message from the client, and returns whether the message is new. The session
-    /// remembers the packet id of a QoS 2 message until the client releases it. Store the state of
-    /// the session together with the message, and send the PUBREC only after that.
+    /// Handles a PUBLISH from the client, and returns whether the message is new or a duplicate of
+    /// an earlier QoS 2 message. The session remembers the packet id of a QoS 2 message until the
+    /// client releases it. Persist the session state together with the message before sending the
+    /// PUBREC.
     ///
     /// * Errors: [`SessionError::TooManyAwaitingRel`] if the session cannot remember another packet
-    ///   id. After this error, end the connection, or answer with a PUBREC that has the reason code
+    ///   id. After this error, either close the connection or send a PUBREC with the reason code
     ///   [`ReasonCode::QuotaExceeded`].
     pub fn handle_publish(&mut self, delivery: Delivery) -> Result<Incoming, SessionError> {
         let packet_id = match delivery {
@@ -445,8 +457,8 @@ impl<M: Clone> Session<M> {
         Ok(Incoming::New)
     }
 
-    /// Releases the packet id of a QoS 2 message that the caller cannot accept. Call this when the
-    /// PUBREC contains an error code, because such a PUBREC ends the delivery.
+    /// Releases the packet id of a QoS 2 message that the caller cannot accept. Call this method
+    /// when sending a PUBREC with an error code, because such a PUBREC ends the delivery.
     pub fn refuse_publish(&mut self, packet_id: PacketId) {
         self.state.awaiting_rel.remove(&packet_id);
     }

@@ -1,5 +1,6 @@
-//! Tests the message flows of a session by examples, and over a link that loses packets. A QoS 1
-//! message must never get lost, and a QoS 2 message must never be delivered twice.
+//! Tests the QoS flows of an MQTT session. Hand-written examples come first, followed by a property
+//! test on a lossy link. A QoS 1 message must never get lost, and a QoS 2 message must never be
+//! delivered twice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -133,7 +134,7 @@ fn qos_2_from_the_client_is_new_once() {
     let mut session = session(SessionLimits { max_awaiting_rel: 2, ..SessionLimits::default() });
     assert_eq!(session.handle_publish(twice(1, false)), Ok(Incoming::New));
     assert_eq!(session.handle_publish(twice(1, true)), Ok(Incoming::Duplicate));
-    // Until the client releases a packet id, another message with this id is a repetition, even
+    // Until the client releases a packet id, any further message with this id is a duplicate, even
     // without the DUP flag.
     assert_eq!(session.handle_publish(twice(1, false)), Ok(Incoming::Duplicate));
     assert_eq!(session.handle_publish(twice(2, false)), Ok(Incoming::New));
@@ -174,7 +175,8 @@ enum Wire {
     Pubcomp(PacketId),
 }
 
-/// Two sessions, one that sends and one that receives, and an unreliable link between them.
+/// The test fixture. It connects a sending MQTT session to a receiving session over an unreliable
+/// link.
 struct World {
     sender: Session<u32>,
     receiver: Session<u32>,
@@ -259,7 +261,8 @@ impl World {
         }
     }
 
-    /// Loses all packets on the link, and restores both sessions from their stored states.
+    /// Simulates a reconnect: discards all packets in transit, and restores the sender and the
+    /// receiver from their saved session states.
     fn cut(&mut self) {
         self.there.clear();
         self.back.clear();

@@ -32,7 +32,8 @@ fn user(version: Version) -> BoxedStrategy<UserProperties> {
     }
 }
 
-/// Returns a random value for MQTT 5.0, and the default value for 3.1.1.
+/// Generates random values for a packet field that exists only in MQTT 5.0. For MQTT 3.1.1, the
+/// field always has its default value.
 fn v5<T: Default + Clone + core::fmt::Debug + 'static>(
     version: Version,
     strategy: impl Strategy<Value = T> + 'static,
@@ -294,7 +295,7 @@ fn auth() -> impl Strategy<Value = Packet> {
     )
 }
 
-/// Generates a random packet of any kind that `version` has.
+/// Generates a random packet of any type that exists in the given MQTT version.
 pub(crate) fn packet(version: Version) -> BoxedStrategy<Packet> {
     const PUBACK: &[ReasonCode] =
         &[ReasonCode::Success, ReasonCode::NoMatchingSubscribers, ReasonCode::QuotaExceeded];

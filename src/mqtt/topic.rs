@@ -1,10 +1,11 @@
-//! Topic names and topic filters, which are checked once, when they are created from texts.
+//! Types for MQTT topic names and topic filters. Names and filters are validated on construction,
+//! so they never need to be checked again.
 //!
 //! A topic name says where a message is published. A topic filter says which topic names a
 //! subscriber wants. Names and filters consist of levels, which are separated by `/` and can be
-//! empty. MQTT itself does not limit the number of levels and wildcards. Tern limits the number of
-//! levels and wildcards, because each filter makes the delivery of every message more expensive.
-//! Source: MQTT 5.0 §4.7 (names, filters, wildcards, `$`), §4.8.2 (shared subscriptions).
+//! empty. MQTT itself does not limit the number of levels and wildcards. Tern limits topic levels
+//! and wildcards, because complex filters increase the cost of routing every message. Source: MQTT
+//! 5.0 §4.7 (names, filters, wildcards, `$`), §4.8.2 (shared subscriptions).
 
 use core::borrow::Borrow;
 use core::fmt;
@@ -26,33 +27,34 @@ pub const MAX_GROUP_BYTES: usize = 128;
 
 const SHARE_PREFIX: &str = "$share/";
 
-/// The reason why a text is not a valid topic name or topic filter.
+/// The reason why a string is not a valid topic name or topic filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TopicError {
-    /// The text is empty.
+    /// The topic name or filter is empty.
     #[error("a topic is at least one character long")]
     Empty,
-    /// The text is longer than [`MAX_TOPIC_BYTES`].
+    /// The topic name or filter is longer than [`MAX_TOPIC_BYTES`].
     #[error("a topic of {bytes} bytes is longer than {MAX_TOPIC_BYTES}")]
     TooLong {
-        /// Length of the text in bytes.
+        /// Length of the topic name or filter in bytes.
         bytes: usize,
     },
-    /// The text contains U+0000.
+    /// The topic name or filter contains U+0000.
     #[error("a topic has no character U+0000")]
     Nul,
-    /// The text has more levels than allowed.
+    /// The topic name or filter has too many levels.
     #[error("a topic of {levels} levels is deeper than {limit}")]
     TooDeep {
-        /// Number of levels in the text.
+        /// Number of levels in the rejected topic name or filter.
         levels: usize,
-        /// Highest allowed number of levels.
+        /// Maximum number of topic levels allowed.
         limit: usize,
     },
     /// A topic name contains `+` or `#`.
     #[error("a topic name has no wildcard")]
     WildcardInName,
-    /// A level contains other characters besides `+` or `#`, or a `#` is not in the last level.
+    /// The filter has a wildcard in an invalid position, as in `a+/b` or `#/b`. A wildcard must
+    /// occupy an entire level, and `#` must come last.
     #[error("a wildcard fills its level, and # is the last one")]
     WildcardMisplaced,
     /// The filter has more wildcards than [`MAX_WILDCARDS`].
@@ -61,7 +63,7 @@ pub enum TopicError {
         /// Number of wildcards in the filter.
         wildcards: usize,
     },
-    /// The text begins with `$share/`, but it has no valid group name or no filter.
+    /// The string begins with `$share/`, but it has no valid group name or no filter.
     #[error("a shared subscription is $share/{{group}}/{{filter}}")]
     ShareGroup,
 }
@@ -82,7 +84,7 @@ impl TopicError {
         }
     }
 
-    /// Returns the name of this reason for metrics.
+    /// Returns the label that identifies this error in metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Empty => "topic_empty",
@@ -119,9 +121,9 @@ fn check_text(text: &str, max_levels: usize) -> Result<(), TopicError> {
 pub struct TopicName(Arc<str>);
 
 impl TopicName {
-    /// Creates a topic name from a text, if the text is valid.
+    /// Parses and validates a topic name.
     ///
-    /// * Errors: [`TopicError`], which describes the fault in the text.
+    /// * Errors: [`TopicError`], which explains why the topic name is invalid.
     pub fn parse(text: &str) -> Result<Self, TopicError> {
         check_text(text, MAX_NAME_LEVELS)?;
         if text.contains(['+', '#']) {
@@ -140,8 +142,8 @@ impl TopicName {
         self.0.split('/')
     }
 
-    /// Whether the name begins with `$`. A wildcard at the first level of a filter does not match a
-    /// name with `$`.
+    /// Whether the name begins with `$`. If a topic name begins with `$`, filters that begin with a
+    /// wildcard do not match it.
     pub fn is_system(&self) -> bool {
         self.0.starts_with('$')
     }
@@ -152,10 +154,10 @@ impl TopicName {
 pub struct TopicFilter(Arc<str>);
 
 impl TopicFilter {
-    /// Creates a topic filter from a text, if the text is valid. A text that begins with `$share/`
-    /// is a [`Subscription`] and not a topic filter.
+    /// Parses and validates a topic filter. This function rejects the prefix `$share/`; use
+    /// [`Subscription`] to parse shared subscriptions.
     ///
-    /// * Errors: [`TopicError`], which describes the fault in the text.
+    /// * Errors: [`TopicError`], which explains why the topic filter is invalid.
     pub fn parse(text: &str) -> Result<Self, TopicError> {
         check_text(text, MAX_FILTER_LEVELS)?;
         if text.starts_with(SHARE_PREFIX) || text == "$share" {
@@ -190,7 +192,7 @@ impl TopicFilter {
     }
 
     /// Whether the filter contains a `+` or a `#`. A filter without a wildcard matches only the
-    /// topic name with the same text.
+    /// identical topic name.
     pub fn has_wildcard(&self) -> bool {
         self.0.contains(['+', '#'])
     }
@@ -202,7 +204,8 @@ impl TopicFilter {
     }
 }
 
-/// Whether the text of a valid filter matches the text of a topic name.
+/// Returns true if a topic filter matches a topic name. Both are passed as plain strings, and the
+/// filter must be valid.
 pub fn filter_matches(filter: &str, name: &str) -> bool {
     let mut wanted = filter.split('/');
     let mut given = name.split('/');
@@ -228,7 +231,8 @@ impl Borrow<str> for TopicFilter {
     }
 }
 
-/// A subscription that a client asks for: a topic filter, alone or shared within a group.
+/// A subscription requested by a client: a topic filter, plus a group name if the subscription is
+/// shared.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subscription {
     /// The group of a shared subscription. `None` if the subscription is not shared. Each message
@@ -241,7 +245,7 @@ pub struct Subscription {
 impl Subscription {
     /// Parses `{filter}` or `$share/{group}/{filter}`.
     ///
-    /// * Errors: [`TopicError`], which describes the fault in the text.
+    /// * Errors: [`TopicError`], which explains why the subscription is invalid.
     pub fn parse(text: &str) -> Result<Self, TopicError> {
         let Some(shared) = text.strip_prefix(SHARE_PREFIX) else {
             return Ok(Self { group: None, filter: TopicFilter::parse(text)? });

@@ -1,7 +1,9 @@
-//! Finds out why the codec library refused a packet, for the metrics.
+//! Diagnoses why the codec library rejected a packet, so that the metrics can report a specific
+//! cause.
 //!
-//! Speed does not matter here, because this code runs only for refused packets. An unknown fault
-//! becomes [`PacketError::Malformed`]. Source: MQTT 5.0 §1.5.4 (texts), §2.2.2 (properties), §3.
+//! Speed does not matter here, because this code runs only for rejected packets. If no specific
+//! cause is found, the error is [`PacketError::Malformed`]. Source: MQTT 5.0 §1.5.4 (strings),
+//! §2.2.2 (properties), §3.
 
 use crate::packet::{PacketKind, Version};
 use crate::wire_properties::{self, WILL_PROPERTIES, allowed, block_bytes};
@@ -36,7 +38,7 @@ impl<'a> Cursor<'a> {
         Some(u16::from_be_bytes([self.byte()?, self.byte()?]))
     }
 
-    /// Reads a two-byte length and the text or binary field that follows it.
+    /// Reads a string or binary field with a two-byte length prefix.
     pub(crate) fn field(&mut self) -> Option<&'a [u8]> {
         let length = usize::from(self.number()?);
         let field = self.body.get(self.position..self.position + length)?;
@@ -53,7 +55,8 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Returns the fault of a packet that the codec library has refused.
+/// Examines a packet that the codec library has rejected, and returns an error that names the
+/// cause.
 pub(crate) fn fault(version: Version, kind: PacketKind, body: &[u8]) -> PacketError {
     let named = match kind {
         PacketKind::Connect => connect(version, body),
@@ -81,8 +84,8 @@ fn properties(
     }
 }
 
-/// Returns the fault in the optional properties of a packet, if there is one. If a packet has no
-/// properties, even the field for their length can be missing.
+/// Checks the optional properties of a packet, and returns an error if they are invalid. A packet
+/// without properties is allowed to omit even the Property Length field.
 fn optional_properties(
     version: Version,
     kind: PacketKind,
@@ -130,7 +133,7 @@ fn connect(version: Version, body: &[u8]) -> Option<PacketError> {
     if flags & 0b1000_0000 != 0 { check_text(cursor.field()?) } else { None }
 }
 
-/// Returns the fault of a PUBLISH that the codec library has refused.
+/// Determines what is wrong with a PUBLISH that the codec library has rejected.
 ///
 /// * `properties_at`: position of the packet's properties in `body`.
 pub(crate) fn publish_fault(version: Version, body: &[u8], properties_at: usize) -> PacketError {

@@ -1,11 +1,12 @@
-//! Decodes the bytes of one packet. Only this file, `wire_out` and `wire_properties` use the codec
-//! library.
+//! Decodes the bytes of one packet. The codec library is used only here and in the modules
+//! `wire_out` and `wire_properties`.
 //!
-//! The codec library parses the packet. This file refuses some faults that the codec library
-//! accepts: reserved flags in CONNECT, packet id 0, U+0000, and topic names that are empty or have
-//! wildcards. This file also refuses 3.1.1 packets with 5.0 options, packets with surplus bytes at
-//! the end, and packets that must not have a body but have one. When the codec library refuses a
-//! packet, [`fault`] finds the exact reason for the metrics. Source: MQTT 5.0 §3, MQTT 3.1.1 §3.
+//! The codec library parses the packet. This file adds validation that the codec library lacks. The
+//! extra checks reject reserved CONNECT flags, packet id 0, U+0000 in strings, and topic names that
+//! are empty or contain wildcards. A packet is also rejected if it has trailing bytes. Packet types
+//! that have no body must be empty after the fixed header. An MQTT 3.1.1 packet is rejected if it
+//! uses MQTT 5.0 options. When the codec library rejects a packet, [`fault`] determines the exact
+//! cause for the metrics. Source: MQTT 5.0 §3, MQTT 3.1.1 §3.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use crate::wire_fault::{Cursor, fault, publish_fault};
 use crate::wire_properties::{Bag, block_bytes, check_canonical, text};
 use crate::{PacketError, ReasonCode, TopicName};
 
-/// Returns the MQTT version that a CONNECT asks for.
+/// Returns the MQTT version that a CONNECT requests.
 ///
 /// * `body`: the packet without its fixed header.
 /// * Errors: if the protocol is not MQTT, or if its level is not supported.
@@ -100,7 +101,8 @@ fn check_connect_flags(flags: u8) -> Result<(), PacketError> {
 fn connect(body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Connect;
     let version = connect_version(body)?;
-    // The protocol name is always `MQTT` here, so the flags are in byte 7.
+    // The connect flags are in byte 7. The flags come after the protocol name `MQTT` (6 bytes with
+    // its length prefix) and the version byte.
     check_connect_flags(*body.get(7).ok_or(PacketError::Malformed { kind })?)?;
     match version {
         Version::V311 => {
@@ -213,7 +215,7 @@ fn publish(
         Version::V311 => properties_at,
         Version::V5 => properties_at + block_bytes(kind, body, properties_at)?,
     };
-    // Give the codec library only the bytes before the payload, because it would copy the payload.
+    // The codec library would copy the payload, so let it parse only the headers.
     let head = Arc::from(&body[..payload_at]);
     let (topic, bag) = match version {
         Version::V311 => {
@@ -257,8 +259,9 @@ macro_rules! ack {
             let packet_id = packet_id(kind, body)?;
             match version {
                 Version::V311 => {
-                    // In 3.1.1, the codec library would also accept a reason code after the packet
-                    // id.
+                    // In MQTT 3.1.1, the body of an acknowledgement contains only the two-byte
+                    // packet id. The codec library would also accept a trailing reason code, so
+                    // this code checks the length itself.
                     consumed(kind, body, 2)?;
                     let parsed = v3_1_1::$kind::parse(body);
                     parsed.map_err(|_| fault(version, kind, body))?;
@@ -282,7 +285,7 @@ ack!(pubrec, Pubrec);
 ack!(pubrel, Pubrel);
 ack!(pubcomp, Pubcomp);
 
-/// Returns the reason string and the user properties of an answer.
+/// Returns the reason string and the user properties of an acknowledgement packet.
 fn notes(
     kind: PacketKind,
     body: &[u8],
@@ -314,8 +317,8 @@ fn subscribe(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
             (entries, Bag::from_list(p.props())?)
         }
     };
-    // A SUBSCRIBE must not have several subscription identifiers (§3.8.2.1.2), although the codec
-    // library accepts them.
+    // MQTT allows at most one subscription identifier in a SUBSCRIBE (§3.8.2.1.2). The codec
+    // library does not enforce this rule.
     let subscription_id = match bag.subscription_ids[..] {
         [] => None,
         [id] => Some(id),

@@ -1,8 +1,8 @@
-//! Encodes packets with the builders of the codec library.
+//! Encodes packets using the codec library's builder types.
 //!
-//! Fields that do not exist in a version of MQTT are left out, for example the properties in 3.1.1.
-//! Encoding fails if this version of MQTT lacks the packet, or if the packet cannot contain the
-//! reason code. Source: MQTT 5.0 §3, MQTT 3.1.1 §3.
+//! Fields that the selected MQTT version lacks are omitted, such as properties in MQTT 3.1.1.
+//! Encoding fails if the packet type does not exist in the selected MQTT version, or does not allow
+//! the given reason code. Source: MQTT 5.0 §3, MQTT 3.1.1 §3.
 
 use bytes::{BufMut as _, BytesMut};
 use mqtt_protocol_core::mqtt::packet as lib;
@@ -19,7 +19,7 @@ use crate::{EncodeError, ReasonCode};
 /// Encodes `packet` and appends the bytes to `out`. After an error, `out` is unchanged.
 ///
 /// * Returns the number of appended bytes.
-/// * Errors: [`EncodeError`] if the caller has made a mistake.
+/// * Errors: [`EncodeError`] if the caller passes a packet that cannot be encoded.
 pub fn encode(version: Version, packet: &Packet, out: &mut BytesMut) -> Result<usize, EncodeError> {
     let weight = weight(packet);
     if weight > MAX_REMAINING_BYTES as usize {
@@ -40,8 +40,9 @@ pub fn encode(version: Version, packet: &Packet, out: &mut BytesMut) -> Result<u
     Ok(out.len() - before)
 }
 
-/// Appends a PUBLISH without properties; returns `None` for any other packet. The builders of the
-/// library would copy the topic and the payload once more for each subscriber.
+/// If `packet` is a PUBLISH without properties, encodes it and appends the bytes to `out`. For any
+/// other packet, writes nothing and returns `None`. This fast path bypasses the codec library,
+/// which would make an extra copy of the topic and payload for each subscriber.
 fn plain_publish(version: Version, packet: &Packet, out: &mut BytesMut) -> Option<()> {
     let Packet::Publish(p) = packet else { return None };
     let is_bare = || p.subscription_ids.is_empty() && p.properties == MessageProperties::default();
@@ -63,13 +64,15 @@ fn plain_publish(version: Version, packet: &Packet, out: &mut BytesMut) -> Optio
     Some(())
 }
 
-/// Returns an upper bound of a packet's size in bytes. [`encode`] refuses packets that are too long
-/// for the protocol, because the builders of the codec library panic on them.
+/// Returns an upper bound on a packet's size in bytes. [`encode`] rejects packets that are too long
+/// for MQTT, because the codec library would panic on them.
 fn weight(packet: &Packet) -> usize {
     let user = |user: &UserProperties| -> usize {
         user.iter().map(|(name, value)| 5 + name.len() + value.len()).sum()
     };
-    // All other fields have a length of two bytes, so none of them is longer than 65,535 bytes.
+    // The `match` below adds up the sizes of only some of a packet's fields. `FIXED` is an upper
+    // bound on the total size of all fields that the `match` leaves out. None of those fields can
+    // exceed 65,535 bytes, because MQTT length prefixes have two bytes.
     const FIXED: usize = 16 * 65_538;
     FIXED
         + match packet {
@@ -109,7 +112,7 @@ fn field(kind: PacketKind) -> impl Fn(MqttError) -> EncodeError {
 }
 
 /// Converts a reason code to the codec library's type for one kind of packet. Returns an error if
-/// this packet cannot contain the code.
+/// the reason code is not allowed in that kind of packet.
 fn code<C: TryFrom<u8>>(kind: PacketKind, reason: ReasonCode) -> Result<C, EncodeError> {
     C::try_from(reason.as_u8()).map_err(|_| EncodeError::Reason { kind, reason })
 }
@@ -322,7 +325,7 @@ fn connect_v5(p: &Connect, out: &mut BytesMut) -> Result<(), MqttError> {
     Ok(())
 }
 
-/// Appends a PUBLISH of MQTT 5.0 with a topic alias. Returns false, with `out` unchanged, if the
+/// Appends an MQTT 5.0 PUBLISH that uses a topic alias. Returns false, with `out` unchanged, if the
 /// packet is not valid or would be longer than `limit` bytes.
 pub(crate) fn aliased(packet: &Packet, alias: Alias, limit: usize, out: &mut BytesMut) -> bool {
     let (Packet::Publish(publish), before) = (packet, out.len()) else { return false };
@@ -354,7 +357,8 @@ fn publish_v5(p: &Publish, alias: Option<Alias>, out: &mut BytesMut) -> Result<(
     Ok(())
 }
 
-/// Generates the function that encodes one kind of 5.0 acknowledgement in its shortest form.
+/// Generates an encoder function for one MQTT 5.0 acknowledgement type. The encoder writes the
+/// shortest form of the packet.
 macro_rules! ack_v5 {
     ($name:ident, $kind:ident) => {
         fn $name(p: &Ack, out: &mut BytesMut) -> Result<(), EncodeError> {

@@ -1,9 +1,9 @@
-//! Converts the properties of MQTT 5.0 between the list of the codec library and the structs of
-//! this crate.
+//! Converts MQTT 5.0 properties between the codec library's list representation and this crate's
+//! structs.
 //!
-//! The codec library checks which properties a packet can contain, and how often. This file checks
-//! that texts do not contain U+0000, and that length fields have no more bytes than they need.
-//! Source: MQTT 5.0 §2.2.2.
+//! The codec library checks that each property is allowed in its packet type, and that no property
+//! is illegally repeated. This file checks that strings do not contain U+0000, and that length
+//! fields are minimally encoded. Source: MQTT 5.0 §2.2.2.
 
 use bytes::Bytes;
 use mqtt_protocol_core::mqtt::packet as lib;
@@ -14,8 +14,8 @@ use crate::decoder::{MAX_PROPERTY_BYTES, variable_byte_integer};
 use crate::packet::{ConnackProperties, ConnectProperties, MessageProperties, UserProperties};
 use crate::{PacketError, PacketKind, TopicName};
 
-/// The properties of one packet. There is a field for every existing property. Most fields stay
-/// empty, because each kind of packet can contain only some of the properties.
+/// The properties of one packet. The struct has a field for every property that MQTT defines. Most
+/// fields stay empty, because each kind of packet can contain only some of the properties.
 #[derive(Default)]
 pub(crate) struct Bag {
     pub(crate) connect: ConnectProperties,
@@ -32,14 +32,14 @@ pub(crate) struct Bag {
     pub(crate) user: UserProperties,
 }
 
-/// Copies a text, if the text does not contain U+0000. MQTT forbids the character U+0000 in all
-/// texts (§1.5.4).
+/// Copies a string, or returns an error if it contains U+0000. MQTT forbids the character U+0000 in
+/// all strings (§1.5.4).
 pub(crate) fn text(text: &str) -> Result<String, PacketError> {
     if text.contains('\0') { Err(PacketError::Nul) } else { Ok(text.to_owned()) }
 }
 
 impl Bag {
-    /// Sorts the properties of a packet into the fields of this struct.
+    /// Builds the struct from a list of properties that the codec library has parsed.
     pub(crate) fn from_list(list: &[Property]) -> Result<Self, PacketError> {
         let mut bag = Self::default();
         for property in list {
@@ -142,11 +142,10 @@ fn bytes(bytes: &[u8]) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }
 
-/// Returns the length of the property block at `offset` in bytes, including the length field of the
-/// block.
+/// Returns the size in bytes of the property block at `offset`, including the block's length field.
 ///
-/// * Errors: if the block is incomplete or too long, or if its length field has more bytes than it
-///   needs.
+/// * Errors: if the block is incomplete or too long, or if its length field is not minimally
+///   encoded.
 pub(crate) fn block_bytes(
     kind: PacketKind,
     body: &[u8],
@@ -163,8 +162,9 @@ pub(crate) fn block_bytes(
     if rest.len() < block { Err(PacketError::Malformed { kind }) } else { Ok(block) }
 }
 
-/// Checks that the properties at `offset` are written in their shortest form. The codec library
-/// also accepts longer forms, such as an identifier of four bytes instead of one.
+/// Checks that the properties at `offset` are encoded in as few bytes as possible. The codec
+/// library does not check this: for example, it accepts an identifier encoded in four bytes instead
+/// of one.
 pub(crate) fn check_canonical(
     kind: PacketKind,
     body: &[u8],
@@ -177,8 +177,8 @@ pub(crate) fn check_canonical(
     if block == canonical + 1 { Ok(()) } else { Err(PacketError::LeftOver { kind }) }
 }
 
-/// Returns the fault of the property block at `offset`, such as a repeated or misplaced property.
-/// This function is used only when the codec library has refused the packet.
+/// Determines what is wrong with the property block at `offset`, such as a repeated or misplaced
+/// property. This function is called only after the codec library has rejected the packet.
 pub(crate) fn fault(
     kind: PacketKind,
     body: &[u8],
@@ -235,12 +235,13 @@ pub(crate) const fn allowed(kind: PacketKind) -> &'static [u8] {
 /// Identifiers of the properties that a will can contain.
 pub(crate) const WILL_PROPERTIES: &[u8] = &[1, 2, 3, 8, 9, 24, 38];
 
-/// A list of properties for the codec library, to which properties are added one by one. Properties
-/// whose value is `None` are left out of the list.
+/// A builder for a property list in the codec library's format. Properties whose value is `None`
+/// are left out of the list.
 #[derive(Default)]
 pub(crate) struct List(pub(crate) Vec<Property>);
 
-/// Adds a property of the codec library's type `$name` to a list, if `$value` is `Some`.
+/// Appends a property to a list if `$value` is `Some`. `$name` is the codec library's type for that
+/// property.
 macro_rules! put {
     ($list:expr, $name:ident, $value:expr) => {
         if let Some(value) = $value {
@@ -338,7 +339,8 @@ impl List {
     }
 }
 
-/// Returns `text`, or an error if the text contains U+0000, which the codec library would accept.
+/// Returns `text` unchanged, or an error if it contains U+0000. MQTT forbids U+0000 in strings, but
+/// the codec library does not enforce this rule.
 pub(crate) fn clean(text: &str) -> Result<&str, MqttError> {
     if text.contains('\0') { Err(MqttError::ValueOutOfRange) } else { Ok(text) }
 }

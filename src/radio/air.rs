@@ -1,4 +1,4 @@
-//! A LoRaWAN frame in the air, and its duration ([`airtime`]).
+//! Models the radio transmission of a LoRaWAN frame, including its time on air ([`airtime`]).
 
 use bytes::Bytes;
 use clock::{Duration, Instant};
@@ -6,7 +6,7 @@ use lorawan::Modulation;
 
 pub use lorawan::airtime;
 
-/// One frame in the air.
+/// A single frame transmitted over the radio.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnAir {
     /// The complete PHYPayload.
@@ -20,14 +20,14 @@ pub struct OnAir {
     pub inverted_polarity: bool,
     /// Radiated power (EIRP) in dBm.
     pub eirp_dbm: i8,
-    /// When the transmission begins.
+    /// The time at which the transmission begins.
     pub starts_at: Instant,
     /// Airtime of the frame.
     pub airtime: Duration,
 }
 
 impl OnAir {
-    /// When the transmission ends.
+    /// Returns the time at which the transmission ends.
     pub fn ends_at(&self) -> Instant {
         self.starts_at + self.airtime
     }

@@ -1,4 +1,5 @@
-//! Tests the path of an uplink from the device to the server, and of the answer back to the device.
+//! End-to-end tests in which an uplink travels from a device to the server, and a downlink travels
+//! back.
 
 use std::net::SocketAddr;
 
@@ -30,17 +31,17 @@ struct Chain {
     forwarder: Forwarder,
     server: Server,
     network: Network,
-    /// An uplink that the gateway has not received completely yet.
+    /// An uplink that is still on the air.
     air: Option<OnAir>,
-    /// The error statuses with which the forwarder refused downlinks. After each refusal, the
-    /// simulated network sends the downlink again in RX2.
+    /// The error statuses with which the forwarder refused downlinks. When the forwarder refuses a
+    /// downlink, the mock network server retries it in RX2.
     failures: Vec<TxStatus>,
     effects: Vec<DeviceEffect>,
     last: Option<(Uplink, Vec<u8>)>,
 }
 
 impl Chain {
-    /// * `counter`: the start value of the concentrator's counter in microseconds.
+    /// * `counter`: the initial value of the concentrator's microsecond counter.
     fn new(region: &'static Region, channels: Option<Vec<u8>>, counter: u32) -> Self {
         let dev_eui = DevEui::from_be_bytes([7; 8]);
         let mut config =
@@ -67,8 +68,9 @@ impl Chain {
         chain
     }
 
-    /// Delivers frames and datagrams between device, forwarder and server until the device's
-    /// exchange is over. Returns the device's effects.
+    /// Runs the simulated device, forwarder and server until the device is idle again, that is,
+    /// until its receive windows have closed. Returns the events (`DeviceEffect`) that the device
+    /// emitted, except for its transmissions.
     fn run(&mut self) -> Vec<DeviceEffect> {
         self.settle();
         while self.device.is_busy() {
@@ -81,8 +83,9 @@ impl Chain {
             if let Some(frame) = self.air.take_if(|frame| frame.ends_at() <= self.now) {
                 self.forwarder.handle_frame(self.now, &frame, SIGNAL);
             }
-            // Call the forwarder first: it starts a downlink exactly when the device's receive
-            // window opens.
+            // The forwarder starts a downlink at the exact moment when the receive window opens.
+            // Run the forwarder's timers before the device's timers, so that the downlink is sent
+            // first.
             self.forwarder.handle_timeout(self.now);
             self.server.handle_timeout(self.now);
             self.settle();
@@ -181,7 +184,7 @@ impl Chain {
     }
 }
 
-/// Converts an uplink from the gateway's report back to the frame that the device sent.
+/// Rebuilds the frame that the device transmitted, using the data that the gateway reported.
 fn on_air(uplink: &Uplink) -> OnAir {
     OnAir {
         phy_payload: uplink.phy_payload.clone(),
@@ -215,7 +218,8 @@ fn eu868_and_us915_join_and_confirm_through_gateway_and_dialect() {
 
 #[test]
 fn the_counter_may_wrap_in_every_window() {
-    // In each run, the gateway's counter wraps near a different receive window.
+    // Try several initial values for the gateway's microsecond counter. Each value makes the
+    // microsecond counter wrap around shortly before one of the device's receive windows.
     for before_wrap_us in [6_000_000, 7_000_000, 9_000_000, 11_000_000] {
         let counter = u32::MAX - before_wrap_us;
         join_and_confirm(&mut Chain::new(&EU868, None, counter));

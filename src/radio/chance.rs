@@ -15,8 +15,8 @@ impl Chance {
         Self::stream(seed, 0)
     }
 
-    /// Creates the random generator with the number `stream` for this seed. Generators with
-    /// different `stream` numbers give independent random numbers.
+    /// Creates a random generator from a seed and a stream number. Generators with the same seed
+    /// but different stream numbers are independent of each other.
     pub(crate) fn stream(seed: [u8; 32], stream: u64) -> Self {
         let mut rng = ChaCha8Rng::from_seed(seed);
         rng.set_stream(stream);
@@ -34,8 +34,9 @@ impl Chance {
         self.0.next_u32().checked_rem(bound).unwrap_or(0)
     }
 
-    /// Returns true with the probability `share`, 0 to 1. Each call draws one random number, even
-    /// if `share` is 0 or 1.
+    /// Returns true with the given probability, from 0 to 1. Every call consumes exactly one random
+    /// number, even for a probability of 0 or 1. Changing a probability therefore does not shift
+    /// the random numbers that later calls receive.
     pub(crate) fn share(&mut self, share: f64) -> bool {
         f64::from(self.0.next_u32()) / (f64::from(u32::MAX) + 1.0) < share
     }

@@ -1,4 +1,5 @@
-//! The configuration of a simulated device, and the uplinks that it is asked to send.
+//! Defines the configuration of a simulated device, and the requests that make the device send an
+//! uplink.
 
 use bytes::Bytes;
 use clock::Instant;
@@ -11,7 +12,7 @@ pub enum DeviceVersion {
     V1_0_2,
     /// LoRaWAN 1.0.3 adds DeviceTimeReq.
     V1_0_3,
-    /// LoRaWAN 1.0.4: DevNonce and JoinNonce must rise, and MAX_FCNT_GAP does not apply. In a
+    /// LoRaWAN 1.0.4: DevNonce and JoinNonce must increase, and MAX_FCNT_GAP does not apply. In a
     /// LinkADRReq, 0xF keeps the current setting.
     V1_0_4,
 }
@@ -46,28 +47,28 @@ pub struct DeviceConfig {
     pub version: DeviceVersion,
     /// The region where the device is used.
     pub region: &'static Region,
-    /// For a fixed channel plan: the uplink channels that are enabled at first; `None` means all.
-    /// For example, sub-band 2 of US915 has the channels 8 to 15 and 65.
+    /// The uplink channels that are initially enabled in a region with a fixed channel plan. `None`
+    /// enables all channels. For example, sub-band 2 of US915 has the channels 8 to 15 and 65.
     pub channels: Option<Vec<u8>>,
-    /// Index of the data rate of the device's first transmission, also for join-requests.
+    /// Index of the device's initial data rate, which also applies to join-requests.
     pub data_rate: u8,
     /// Whether the device sets the ADR bit, so that the network controls its data rate.
     pub adr: bool,
-    /// The frame counter of the device's first data frame: 0, or 1 as in a widespread LoRaWAN
-    /// stack.
+    /// The frame counter of the device's first data frame. Most devices start counting at 0, but
+    /// one widely used LoRaWAN stack starts at 1.
     pub first_fcnt: u32,
-    /// Maximum number of transmissions of one confirmed uplink without an acknowledgement,
-    /// including the first.
+    /// How many times in total the device transmits a confirmed uplink if no acknowledgement
+    /// arrives.
     pub confirmed_tries: u8,
     /// The battery level that the device reports: 0 for external power, 1 (empty) to 254 (full),
     /// 255 if unknown.
     pub battery: u8,
-    /// The seed of the random numbers for channels, nonces and pauses.
+    /// The random seed that the device uses to choose channels, nonces and delays.
     pub seed: [u8; 32],
 }
 
 impl DeviceConfig {
-    /// An OTAA device of LoRaWAN 1.0.3 with ADR, like most real devices.
+    /// Returns the configuration of a typical real device: LoRaWAN 1.0.3, with OTAA and ADR.
     pub fn otaa(
         region: &'static Region,
         dev_eui: DevEui,
@@ -120,17 +121,18 @@ impl AppUplink {
     }
 }
 
-/// Why a device cannot send an uplink or join now.
+/// The error returned when a device cannot currently send an uplink or a join-request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
-    /// The previous exchange is not over yet.
+    /// The device is still busy with its previous uplink or join-request.
     #[error("an exchange is under way")]
     Busy,
     /// The device cannot send because it has no session, or it cannot join because it is an ABP
     /// device.
     #[error("the device has no session, or cannot join")]
     Activation,
-    /// Port 0 belongs to the MAC layer, and a payload needs a port.
+    /// The uplink's FPort is invalid. An application cannot use FPort 0, which is reserved for MAC
+    /// commands. An uplink with a payload must also have an FPort.
     #[error("no such port for this payload")]
     Port,
     /// The payload and the MAC commands together are longer than the data rate allows.
@@ -144,10 +146,10 @@ pub enum SendError {
     /// The network has limited the device's duty cycle, and the device must wait.
     #[error("the network's duty cycle forbids sending until {until}")]
     DutyCycle {
-        /// When the device is allowed to send again.
+        /// The earliest time at which the device is allowed to transmit again.
         until: Instant,
     },
-    /// The device has used its last frame counter value.
+    /// The device has run out of uplink frame counter values.
     #[error("the frame counter has run out")]
     FCntExhausted,
     /// The device has used all its DevNonces.

@@ -1,14 +1,16 @@
 //! A simulated class A end device, which activates itself, sends uplinks, opens receive windows and
 //! answers MAC commands.
 //!
-//! [`Device::join`] and [`Device::send`] begin an exchange. Call [`Device::handle_frame`] when a
-//! downlink *begins*, and [`Device::handle_timeout`] when [`Device::poll_timeout`] is due. After
-//! each call, take all effects from [`Device::poll_effect`]. If a downlink begins exactly at a
-//! timeout, call [`Device::handle_frame`] first.
+//! [`Device::join`] and [`Device::send`] each start an *exchange*, which is the complete process of
+//! sending one frame and listening for a reply. Call [`Device::handle_frame`] when a downlink
+//! transmission *begins*. Call [`Device::handle_timeout`] at the time returned by
+//! [`Device::poll_timeout`]. After calling any of the device's methods, drain its output with
+//! [`Device::poll_effect`]. If a downlink begins at the same instant as a timer expires, call
+//! [`Device::handle_frame`] before `handle_timeout`.
 //!
-//! A device has only one exchange at a time. An exchange consists of all transmissions of one
-//! frame, with their receive windows and the pauses between them. Source: LoRaWAN 1.0.4 §3.3, §4,
-//! §6; 1.0.3 for older devices.
+//! A device must finish sending one frame before it can start on the next. An exchange covers every
+//! transmission of one frame, the receive windows after each transmission, and the delays between
+//! retransmissions. Source: LoRaWAN 1.0.4 §3.3, §4, §6; 1.0.3 for older devices.
 
 use std::collections::VecDeque;
 
@@ -27,10 +29,11 @@ use crate::plan::{Choice, Plan};
 use crate::session::{BackOff, Session, SessionStart};
 use crate::verdict::{DeviceEffect, Missed, Sent};
 
-/// Length in bytes of an FHDR without FOpts, plus FPort.
+/// The overhead of a data frame's MACPayload in bytes: 7 for the FHDR (without FOpts) plus 1 for
+/// FPort.
 const MAC_HEADER_LEN: usize = 8;
 
-/// A simulated end device. The documentation of the module `device` says how to use it.
+/// A simulated end device. See the `device` module for usage.
 #[derive(Clone, Debug)]
 pub struct Device {
     pub(crate) config: DeviceConfig,
@@ -40,9 +43,11 @@ pub struct Device {
     pub(crate) exchange: Option<Exchange>,
     pub(crate) last_join_nonce: Option<JoinNonce>,
     pub(crate) effects: VecDeque<DeviceEffect>,
-    /// The next DevNonce of a device that counts its nonces; `None` after the last possible one.
+    /// The next DevNonce, for a device that uses a counter as its DevNonce. `None` if the counter
+    /// is exhausted.
     next_dev_nonce: Option<u16>,
-    /// The time until which the duty cycle limit of the network forbids the device to send.
+    /// The device must not transmit before this time, because of the duty cycle limit that the
+    /// network has set.
     silent_until: Instant,
 }
 
@@ -67,8 +72,8 @@ impl Device {
     /// Turns the device off and on again. An OTAA device always loses its session when it restarts.
     ///
     /// * `memory_lost`: whether the device forgets which DevNonces it has used. An ABP device that
-    ///   loses its memory also restarts its frame counters. An ABP device that keeps its memory
-    ///   continues its session.
+    ///   loses its memory also restarts its frame counters. If `memory_lost` is false, an ABP
+    ///   device continues its existing session after rebooting.
     pub fn reboot(&mut self, memory_lost: bool) {
         self.exchange = None;
         match (&self.config.activation, memory_lost) {
@@ -100,7 +105,7 @@ impl Device {
         self.begin(now, Errand::Join { dev_nonce }, 1)
     }
 
-    /// Begins to send an uplink.
+    /// Starts sending an uplink.
     pub fn send(&mut self, now: Instant, uplink: AppUplink) -> Result<(), SendError> {
         if self.exchange.is_some() {
             return Err(SendError::Busy);
@@ -124,26 +129,29 @@ impl Device {
         self.begin(now, Errand::Data(message), attempts_max)
     }
 
-    /// Begins to receive a downlink. The time [`OnAir::starts_at`] decides whether the device
-    /// receives the frame, even if this function is called slightly late.
+    /// Starts receiving a downlink. The frame's start time ([`OnAir::starts_at`]), not the time of
+    /// this call, determines whether the frame hits a receive window. The device therefore receives
+    /// the downlink even if this method is called slightly late.
     ///
-    /// * Errors: why the device does not receive the frame. An error leaves the device unchanged.
+    /// * Errors: the reason why the device misses the frame. An error leaves the device unchanged.
     pub fn handle_frame(&mut self, frame: &OnAir, signal: Signal) -> Result<(), Missed> {
         let exchange = self.exchange.as_mut().ok_or(Missed::NotListening)?;
         exchange.begin_reception(frame, signal)
     }
 
-    /// Returns the next effect; `None` if there is none now.
+    /// Returns the device's next output event, or `None` if no event is pending.
     pub fn poll_effect(&mut self) -> Option<DeviceEffect> {
         self.effects.pop_front()
     }
 
-    /// When to call [`Self::handle_timeout`] next, and the name of that deadline.
+    /// Returns the time at which to call [`Self::handle_timeout`] next, together with the name of
+    /// that deadline.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         self.exchange.as_ref().map(Exchange::due)
     }
 
-    /// Handles the next deadline, if it has passed.
+    /// Advances the device's state if its timer has expired, for example by closing a receive
+    /// window or retransmitting a frame.
     pub fn handle_timeout(&mut self, now: Instant) {
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.due().0 <= now)
         else {
@@ -151,7 +159,8 @@ impl Device {
         };
         match &mut exchange.phase {
             Phase::Pausing { .. } => {
-                // The exchange also ends if the network has disabled every channel.
+                // If the network has disabled every channel, the retransmission fails and the
+                // device gives up on the frame.
                 if self.transmit(now).is_err() {
                     self.finish(now, false);
                 }
@@ -161,8 +170,7 @@ impl Device {
                     let heard = self.receive(reception);
                     let over =
                         self.exchange.as_ref().is_none_or(|exchange| exchange.due().0 <= now);
-                    // If the first window received a frame for another device, the second window
-                    // still opens.
+                    // RX2 still opens if the frame received in RX1 was meant for another device.
                     if heard || over {
                         self.finish(now, heard);
                     }
@@ -177,13 +185,14 @@ impl Device {
         self.session.is_some()
     }
 
-    /// Whether an exchange is in progress.
+    /// Whether the device is still transmitting a frame, waiting for a reply, or waiting to
+    /// retransmit.
     pub fn is_busy(&self) -> bool {
         self.exchange.is_some()
     }
 
-    /// When the two receive windows after the latest transmission open, or have opened. The device
-    /// receives a frame only if the frame begins at most
+    /// Returns the opening times of the two receive windows that follow the latest transmission.
+    /// These times can be in the past. The device receives a frame only if the frame begins at most
     /// [`WINDOW_TOLERANCE`](crate::WINDOW_TOLERANCE) before or after a window opens. If the device
     /// expects no downlink, the function returns `None` for both windows.
     pub fn windows_open_at(&self) -> [Option<Instant>; 2] {
@@ -292,7 +301,8 @@ impl Device {
         })
     }
 
-    /// Begins an exchange with its first transmission.
+    /// Sets up the state for sending a new join-request or data frame, then transmits the frame for
+    /// the first time.
     fn begin(&mut self, now: Instant, errand: Errand, attempts_max: u8) -> Result<(), SendError> {
         self.exchange = Some(Exchange {
             errand,
@@ -306,8 +316,7 @@ impl Device {
         self.transmit(now).inspect_err(|_| self.exchange = None)
     }
 
-    /// Sends the frame of the current exchange now, on a randomly chosen channel, and schedules its
-    /// receive windows.
+    /// Transmits the pending frame on a random channel, and schedules the receive windows.
     fn transmit(&mut self, now: Instant) -> Result<(), SendError> {
         let Some(exchange) = &self.exchange else { return Err(SendError::NoChannel) };
         let joining = matches!(exchange.errand, Errand::Join { .. });
@@ -374,7 +383,8 @@ impl Device {
         session.ciphers.seal(&data, context).map(Bytes::from).map_err(|_| too_long)
     }
 
-    /// Computes the two receive windows after a transmission that ends at `ended`.
+    /// Computes the two receive windows that follow a transmission. The `ended` argument is the
+    /// time at which the transmission ends.
     fn windows(&self, ended: Instant, choice: Choice, joining: bool) -> [Option<Window>; 2] {
         let region = self.config.region;
         let (delay, offset, rx2_hz, rx2_dr) = match self.session.as_ref().filter(|_| !joining) {
@@ -400,12 +410,14 @@ impl Device {
         self.silent_until = ended + airtime.saturating_mul(share - 1);
     }
 
-    /// Ends the exchange, or schedules the next transmission. This function is called after the
-    /// receive windows of a transmission.
+    /// Schedules a retransmission of the current frame, or completes the exchange if no
+    /// retransmission is due. This function is called when the device has stopped listening for a
+    /// reply to a transmission.
     fn finish(&mut self, now: Instant, heard: bool) {
         let Some(mut exchange) = self.exchange.take() else { return };
         let Errand::Data(message) = &exchange.errand else {
-            // If a join-accept was accepted, the device has already reported `Joined`.
+            // A successful join needs no event here, because the device emitted `Joined` when it
+            // processed the join-accept.
             if !heard {
                 self.effects.push_back(DeviceEffect::JoinFailed);
             }
@@ -418,7 +430,8 @@ impl Device {
             self.effects.push_back(DeviceEffect::Done { fcnt, acked, heard });
             return;
         }
-        // RETRANSMIT_TIMEOUT is 1 to 3 s. The pause before a repeated unconfirmed frame can be 0 s.
+        // RETRANSMIT_TIMEOUT is 1 to 3 s. An unconfirmed frame can be retransmitted without any
+        // delay.
         let least = if message.confirmed { 1_000_000 } else { 0 };
         let pause = least + u64::from(self.chance.below(2_000_000));
         let until = (now + Duration::from_micros(pause)).max(self.silent_until);
@@ -426,8 +439,9 @@ impl Device {
         self.exchange = Some(exchange);
     }
 
-    /// Increases the range of the device by one step: first full power, then a lower data rate, and
-    /// finally all channels. Source: LoRaWAN 1.0.4 §4.3.1.1.
+    /// Takes one ADR backoff step to restore connectivity. Successive backoff steps first restore
+    /// the maximum transmit power, then lower the data rate, and finally enable all channels.
+    /// Source: LoRaWAN 1.0.4 §4.3.1.1.
     fn back_off(&mut self) {
         let Some(session) = self.session.as_mut() else { return };
         let mask = self.plan.mask();

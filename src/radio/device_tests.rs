@@ -1,5 +1,5 @@
-//! Tests the simulated device against a simulated network that computes windows and keys
-//! independently.
+//! Tests the simulated device against a mock network server. The mock server has its own code for
+//! computing receive windows and keys, so it cross-checks the device's results.
 
 use clock::{Duration, Instant};
 use lorawan::{
@@ -138,7 +138,8 @@ fn an_unanswered_join_ends_and_another_may_begin() {
     assert!(world.device.is_activated());
 }
 
-/// Sends one uplink. Returns an answer to this uplink. The answer begins exactly when RX1 opens.
+/// Sends one uplink, and returns a downlink that replies to it. The returned downlink begins
+/// exactly when RX1 opens.
 fn open_window(world: &mut World) -> OnAir {
     world.device.send(world.now, ping()).unwrap();
     let Some(DeviceEffect::Transmit { frame, .. }) = world.device.poll_effect() else { panic!() };
@@ -181,8 +182,8 @@ fn its_windows_can_be_told_beforehand() {
     assert_eq!(world.device.windows_open_at(), [None; 2], "the exchange is over");
 }
 
-/// Sends an uplink and answers it in RX1 with the frame that `phy` returns. Returns the device's
-/// verdict about this answer.
+/// Sends an uplink, and replies in RX1 with the frame that the `phy` callback returns. Returns the
+/// device's verdict on the reply: either accepted, or rejected with a reason.
 fn judge(world: &mut World, phy: impl FnOnce(&mut World, OnAir) -> OnAir) -> Verdict {
     let down = open_window(world);
     let down = phy(world, down);
@@ -248,7 +249,8 @@ fn a_gap_of_counters_is_refused_below_1_0_4_only() {
         };
         assert_eq!(judge(&mut world, |_, down| down), expected);
     }
-    // When the 16-bit counter in the frame wraps, the MIC shows which upper 16 bits are right.
+    // When the 16-bit counter in the frame wraps around, the device uses the MIC to determine the
+    // upper 16 bits.
     let mut world = joined(eu868());
     for fcnt in [16_000, 32_000, 48_000, 64_000, 66_000] {
         world.network.next_down = fcnt;
@@ -300,7 +302,8 @@ fn a_confirmed_uplink_is_repeated_byte_for_byte_until_acknowledged() {
         let ((first, _), (second, sent)) = (&pair[0], &pair[1]);
         assert_eq!(first.phy_payload, second.phy_payload);
         assert_eq!(*sent, Sent::Data { fcnt: 0, attempt: u8::try_from(number + 2).unwrap() });
-        // RX2 opens 2 s after the end of the uplink, and a pause of 1 to 3 s follows.
+        // RX2 opens 2 s after the uplink ends, and the device then waits 1 to 3 s before
+        // retransmitting.
         let pause = second.starts_at.since(first.ends_at());
         assert!(
             (Duration::from_secs(3)..=Duration::from_millis(5_100)).contains(&pause),
@@ -391,8 +394,8 @@ fn answers_about_windows_are_repeated_until_a_downlink_comes() {
     assert_eq!(said(&world), [sticky[0], sticky[1], status]);
     send(&mut world, ping(), Answer::Silence);
     assert_eq!(said(&world), sticky);
-    // The downlink is sent with the new RX1 delay and data rate offset. The device repeats its
-    // answers to the MAC commands until it receives this downlink.
+    // The downlink is sent with the new RX1 delay and data rate offset. The device repeats its MAC
+    // command answers in every uplink until it receives this downlink.
     assert_eq!(send(&mut world, ping(), Answer::Rx1), [ACCEPTED(3), done(3, false, true)]);
     assert_eq!(said(&world), sticky);
     send(&mut world, ping(), Answer::Rx1);
@@ -537,7 +540,8 @@ fn an_abp_device_has_its_session_from_the_start_and_may_begin_anew() {
     assert_eq!(world.device.next_fcnt_up(), Some(2));
     world.device.reboot(true);
     assert_eq!((world.device.next_fcnt_up(), world.device.last_fcnt_down()), (Some(1), None));
-    // After the restart, the device accepts any frame counter in a downlink, even an old one.
+    // The device has forgotten its last downlink frame counter, so it now accepts even an old
+    // counter.
     world.network.last_up = None;
     assert_eq!(send(&mut world, ping(), Answer::Rx1), [ACCEPTED(1), done(1, false, true)]);
 }

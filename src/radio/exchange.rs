@@ -1,4 +1,5 @@
-//! One exchange: all transmissions of a frame, and the two receive windows after each.
+//! Tracks a device's attempts to send one frame, which together form an *exchange*. Each attempt
+//! consists of a transmission and two receive windows.
 //!
 //! Source: LoRaWAN 1.0.4 §3.3 for the windows, RP002-1.0.4 §3.1 for RETRANSMIT_TIMEOUT.
 
@@ -9,13 +10,13 @@ use crate::air::{OnAir, Signal};
 use crate::plan::Tuning;
 use crate::verdict::Missed;
 
-/// A device receives a downlink only if the downlink begins at most 20 ms before or after a receive
-/// window opens. The tolerance covers clock errors, and the time in which a receiver searches for a
-/// preamble.
+/// A device receives a downlink only if the transmission starts within ±20 ms of the receive
+/// window's opening time. The tolerance allows for clock errors, and for the time that a receiver
+/// spends searching for a preamble.
 pub const WINDOW_TOLERANCE: Duration = Duration::from_millis(20);
 
-/// How long an exchange stays open after the second window has opened. The extra time is needed for
-/// the demo, which runs in real time and can report a frame slightly late.
+/// The timeout for receiving a downlink, measured from the opening of RX2. The demo runs in real
+/// time and can deliver a downlink slightly late, so the device must not give up too soon.
 const GIVE_UP: Duration = Duration::from_millis(100);
 
 /// The contents of a data frame. A retransmission sends the same message again.
@@ -32,7 +33,7 @@ pub(crate) struct Message {
     pub(crate) conf_fcnt: u16,
 }
 
-/// What a device sends in an exchange: a join-request or a data frame.
+/// The frame that a device is sending: a join-request or a data frame.
 #[derive(Clone, Debug)]
 pub(crate) enum Errand {
     Join { dev_nonce: DevNonce },
@@ -52,23 +53,24 @@ impl Window {
     }
 }
 
-/// A frame that began in a receive window and is being received.
+/// A downlink that the device is currently receiving.
 #[derive(Clone, Debug)]
 pub(crate) struct Reception {
     pub(crate) frame: OnAir,
     pub(crate) signal: Signal,
 }
 
-/// The phase of an exchange.
+/// Whether the device is listening for a reply to its frame, or waiting to retransmit the frame.
 #[derive(Clone, Debug)]
 pub(crate) enum Phase {
-    /// The device is sending, or waits for a downlink in the windows after a transmission.
+    /// The device is transmitting, or is waiting for a downlink in the receive windows that follow.
     Listening { windows: [Option<Window>; 2], reception: Option<Reception> },
-    /// The device pauses before the next transmission of the frame.
+    /// The device is waiting to retransmit the frame.
     Pausing { until: Instant },
 }
 
-/// The state of one exchange.
+/// The state of a device while it sends one frame, listens for a reply and retransmits if
+/// necessary.
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
     pub(crate) errand: Errand,
@@ -77,16 +79,17 @@ pub(crate) struct Exchange {
     pub(crate) attempts: u8,
     /// Maximum number of transmissions of the frame.
     pub(crate) attempts_max: u8,
-    /// When the latest transmission ended.
+    /// The time at which the latest transmission ended.
     pub(crate) sent_at: Instant,
     /// Whether the network has acknowledged the frame.
     pub(crate) acked: bool,
-    /// Whether the device has received any downlink in this exchange.
+    /// Whether the device has received a downlink in reply to at least one transmission of this
+    /// frame.
     pub(crate) heard: bool,
 }
 
 impl Exchange {
-    /// Returns the next deadline of the exchange and its name.
+    /// Returns the next deadline, together with a name that identifies the deadline.
     pub(crate) fn due(&self) -> (Instant, &'static str) {
         match &self.phase {
             Phase::Listening { reception: Some(reception), .. } => {
@@ -97,7 +100,8 @@ impl Exchange {
         }
     }
 
-    /// When the receive windows after the latest transmission open; `None` during a pause.
+    /// Returns the opening times of the receive windows that follow the latest transmission.
+    /// Returns `[None, None]` while the device is waiting to retransmit.
     pub(crate) fn windows_open_at(&self) -> [Option<Instant>; 2] {
         match &self.phase {
             Phase::Listening { windows, .. } => windows.map(|one| one.map(|window| window.opens)),
@@ -110,7 +114,8 @@ impl Exchange {
         last.unwrap_or(self.sent_at) + GIVE_UP
     }
 
-    /// Starts to receive a frame if the frame begins while a receive window is open.
+    /// Makes the device start receiving `frame`. Fails unless a receive window is open at the
+    /// frame's start time.
     pub(crate) fn begin_reception(&mut self, frame: &OnAir, signal: Signal) -> Result<(), Missed> {
         let Phase::Listening { windows, reception } = &mut self.phase else {
             return Err(Missed::NotListening);

@@ -1,8 +1,8 @@
 //! Deliberate faults of a simulated packet forwarder, and how often they occur.
 //!
-//! Each downlink consumes three random numbers, even if all fault rates are 0. The random numbers
-//! for faults are independent of all others. If one fault rate changes, all other random decisions
-//! of the run stay the same.
+//! Each downlink consumes three random numbers, even if all fault rates are 0. Faults are drawn
+//! from their own random number stream, which nothing else uses. Changing the rate of one fault
+//! therefore does not change any other random outcome in the simulation.
 
 use core::ops::Range;
 
@@ -11,22 +11,23 @@ use lorawan::TxStatus;
 
 use crate::chance::Chance;
 
-/// Number of the random stream that is used for faults only.
+/// The ID of the random number stream that is reserved for faults.
 const STREAM: u64 = 1;
 
 /// Rates of the faults that affect downlinks. By default, there are no faults. Each fault rate is a
-/// share from 0 to 1.
+/// probability between 0 and 1.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Faults {
-    /// Share of downlinks whose TX_ACK is lost. Even if the TX_ACK is lost, the forwarder sends the
-    /// downlink over the air.
+    /// The probability that the TX_ACK for a downlink is lost. Even if the TX_ACK is lost, the
+    /// forwarder sends the downlink over the air.
     pub lose_ack: f64,
-    /// Share of downlinks that the forwarder refuses with `fail_status`.
+    /// The probability that the forwarder rejects a downlink with the error `fail_status`.
     pub fail: f64,
-    /// The error status with which the forwarder refuses the share `fail` of the downlinks.
+    /// The error status that the forwarder reports when an injected fault makes it reject a
+    /// downlink.
     pub fail_status: TxStatus,
-    /// The delay of each TX_ACK is a random time in this range. If the range is empty, every TX_ACK
-    /// has the delay `ack_delay.start`.
+    /// Each TX_ACK is delayed by a random duration from this range. For a fixed delay, use a range
+    /// whose start and end are both that delay.
     pub ack_delay: Range<Duration>,
 }
 
@@ -41,7 +42,8 @@ impl Default for Faults {
     }
 }
 
-/// The current fault rates, and the random numbers that decide about each downlink.
+/// Decides at random which faults to inject into each downlink, according to the configured fault
+/// rates.
 #[derive(Clone, Debug)]
 pub(crate) struct FaultDice {
     pub(crate) faults: Faults,
@@ -51,8 +53,8 @@ pub(crate) struct FaultDice {
 /// The faults that affect one downlink and its TX_ACK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Blow {
-    /// The error status with which the forwarder refuses the downlink; `None` if it accepts the
-    /// downlink.
+    /// The error status with which the forwarder rejects the downlink, or `None` if no rejection is
+    /// injected.
     pub(crate) refused: Option<TxStatus>,
     /// Whether the TX_ACK of the downlink is lost.
     pub(crate) ack_lost: bool,

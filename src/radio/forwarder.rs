@@ -1,11 +1,12 @@
-//! A simulated packet forwarder that behaves like Semtech's. The simulated forwarder has two
-//! sockets, a 32-bit counter, a downlink queue, and a radio with the limits of a [`GlobalConf`].
+//! A simulated packet forwarder that behaves like Semtech's. It has two UDP sockets, a 32-bit
+//! microsecond counter, a downlink queue, and a radio that is configured by a [`GlobalConf`].
 //!
-//! Call [`Forwarder::start`] first. Then call [`Forwarder::handle_frame`] when an uplink *ends*,
-//! [`Forwarder::handle_datagram`] for each datagram from the server, and
-//! [`Forwarder::handle_timeout`] when [`Forwarder::poll_timeout`] is due. After each call, take all
-//! effects from [`Forwarder::poll_effect`]. A forwarder does nothing before [`Forwarder::start`]
-//! and after [`Forwarder::stop`].
+//! Call [`Forwarder::start`] first. Then call [`Forwarder::handle_frame`] when an uplink
+//! transmission *ends*, and [`Forwarder::handle_datagram`] for each datagram from the server. Call
+//! [`Forwarder::handle_timeout`] at the time returned by [`Forwarder::poll_timeout`]. After calling
+//! any of the forwarder's methods, drain its output with [`Forwarder::poll_effect`]. A forwarder is
+//! inactive until [`Forwarder::start`] is called, and becomes inactive again after
+//! [`Forwarder::stop`].
 //!
 //! Source: PROTOCOL.TXT §2-§6, and lora_pkt_fwd.c of Lora-net/packet_forwarder 4.0.1 and of
 //! Lora-net/sx1302_hal 2.1.0.
@@ -30,16 +31,17 @@ use crate::stock::{Concentrator, Ear, GlobalConf};
 const FRAMES_PER_PUSH_MAX: usize = 8;
 /// Time between two reads of the concentrator's buffer, as in the reference forwarder.
 const FETCH_INTERVAL: Duration = Duration::from_millis(10);
-/// Maximum number of received frames in the concentrator's buffer. A real concentrator also has
-/// only a small buffer.
+/// Maximum number of received frames in the concentrator's buffer. The limit mimics the small
+/// receive buffer of a real concentrator.
 const HEARD_MAX: usize = 64;
-/// Maximum number of TX_ACK that are delayed by [`Faults::ack_delay`] at the same time.
+/// Maximum number of TX_ACK messages that [`Faults::ack_delay`] can hold back at the same time.
 const DELAYED_MAX: usize = 64;
-/// Maximum number of frames that are scheduled to be forwarded a second time. While 4,096 frames
-/// are scheduled, the forwarder does not forward any other frame twice.
+/// Maximum number of uplinks that are waiting to be sent to the server a second time. Sending an
+/// uplink twice simulates a duplicated datagram. While 4,096 duplicates are pending, the forwarder
+/// ignores requests to duplicate more uplinks.
 const AGAIN_MAX: usize = 4_096;
 
-/// One of the forwarder's two sockets, which have different source ports.
+/// Identifies one of the forwarder's two UDP sockets. Each socket has its own source port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Socket {
     /// The socket for PUSH_DATA and PUSH_ACK.
@@ -59,14 +61,15 @@ pub struct ForwarderConfig {
     pub stat_interval: Duration,
     /// The value of the concentrator's counter at [`Instant::ZERO`], in microseconds.
     pub counter_at_zero: u32,
-    /// The configuration that decides which frames the radio receives and sends.
+    /// The radio configuration, which determines which frames the gateway can receive and transmit.
     pub conf: GlobalConf,
-    /// The seed of the random numbers for tokens and faults.
+    /// The random seed that the forwarder uses to generate datagram tokens and to inject faults.
     pub seed: [u8; 32],
 }
 
 impl ForwarderConfig {
-    /// The settings of a gateway with the intervals of Semtech's reference configuration.
+    /// Creates gateway settings that use the keepalive and `stat` intervals of Semtech's reference
+    /// configuration.
     pub fn new(gateway: GatewayEui, conf: GlobalConf, seed: [u8; 32]) -> Self {
         Self {
             gateway,
@@ -79,7 +82,8 @@ impl ForwarderConfig {
     }
 }
 
-/// An effect of a forwarder.
+/// An output of the simulated forwarder: an action for the caller to perform, or an event to
+/// report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ForwarderEffect {
     /// Sends a datagram to the server.
@@ -89,25 +93,25 @@ pub enum ForwarderEffect {
         /// The datagram to send.
         bytes: Vec<u8>,
     },
-    /// Sends a frame over the air. The transmission begins at [`OnAir::starts_at`]: now, or earlier
-    /// if [`Forwarder::handle_timeout`] was called late.
+    /// Sends a frame over the air. [`OnAir::starts_at`] is the scheduled start of the transmission.
+    /// The start time is in the past if [`Forwarder::handle_timeout`] was called late.
     Radiate(OnAir),
     /// The forwarder has accepted or refused a PULL_RESP.
     Decided {
         /// The token of the PULL_RESP.
         token: u16,
-        /// The status for the TX_ACK. The TX_ACK itself may be lost.
+        /// The status for the TX_ACK. An injected fault can still cause the TX_ACK to be lost.
         status: TxStatus,
     },
-    /// The forwarder has dropped a datagram, or a downlink that it had accepted before. The
-    /// forwarder does not report the loss to the server.
+    /// The forwarder has dropped either a previously accepted downlink or a datagram. The forwarder
+    /// does not report the loss to the server.
     Dropped {
-        /// Why the datagram or downlink was dropped.
+        /// The reason for dropping the datagram or downlink.
         why: &'static str,
     },
 }
 
-/// How many frames and datagrams a forwarder has handled since its start.
+/// Counts the frames and datagrams that a forwarder has handled since it was turned on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ForwarderCounts {
     /// Frames received from devices.
@@ -128,7 +132,7 @@ pub struct ForwarderCounts {
     pub radiated: u32,
 }
 
-/// A simulated packet forwarder. The documentation of the module `forwarder` says how to use it.
+/// A simulated packet forwarder. See the `forwarder` module for usage.
 #[derive(Clone, Debug)]
 pub struct Forwarder {
     config: ForwarderConfig,
@@ -136,15 +140,16 @@ pub struct Forwarder {
     chance: Chance,
     counts: ForwarderCounts,
     queue: JitQueue,
-    /// When the forwarder's latest transmission ends.
+    /// The time at which the forwarder's latest transmission ends.
     sends_until: Instant,
     heard: Vec<Rxpk>,
     delayed: VecDeque<(Instant, Vec<u8>)>,
-    /// Frames to forward a second time. The map's key consists of the time at which the frame is
-    /// due and a unique number.
+    /// Uplinks that will be sent to the server a second time, to simulate duplicated datagrams. The
+    /// map is keyed by pairs: the time at which to send the duplicate, and a unique sequence
+    /// number.
     again: BTreeMap<(Instant, u64), Rxpk>,
     again_number: u64,
-    /// The time at which the counter of the concentrator had its start value,
+    /// The time at which the concentrator's counter started. The counter's initial value was
     /// `config.counter_at_zero`.
     counter_origin: Instant,
     push_token: Option<u16>,
@@ -157,7 +162,7 @@ pub struct Forwarder {
 }
 
 impl Forwarder {
-    /// Creates a forwarder that is off until [`Self::start`].
+    /// Creates a forwarder, which stays off until [`Self::start`] is called.
     pub fn new(config: ForwarderConfig) -> Self {
         Self {
             chance: Chance::new(config.seed),
@@ -200,12 +205,13 @@ impl Forwarder {
         (self.next_fetch, self.next_pull, self.next_stat) = (None, None, None);
     }
 
-    /// Whether the forwarder is on.
+    /// Returns whether the forwarder is running.
     pub fn is_on(&self) -> bool {
         self.next_pull.is_some()
     }
 
-    /// When the last PULL_ACK arrived; `None` if none has arrived since the start.
+    /// Returns the arrival time of the latest PULL_ACK, or `None` if no PULL_ACK has arrived since
+    /// the forwarder was turned on.
     pub fn pull_acked_at(&self) -> Option<Instant> {
         self.pull_acked_at
     }
@@ -220,21 +226,23 @@ impl Forwarder {
         self.faults.faults = faults;
     }
 
-    /// Restarts the concentrator: its counter starts at `counter`, and its downlink queue is empty.
+    /// Simulates a concentrator restart: sets the concentrator's counter to `counter`, and clears
+    /// the downlink queue.
     pub fn reset_counter(&mut self, now: Instant, counter: u32) {
         self.counter_origin = now;
         self.config.counter_at_zero = counter;
         self.queue.clear();
     }
 
-    /// The value of the concentrator's counter in microseconds, which wraps every 71.6 minutes.
+    /// Returns the value of the concentrator's microsecond counter. The counter wraps around every
+    /// 71.6 minutes.
     pub fn counter(&self, now: Instant) -> u32 {
         let elapsed = now.since(self.counter_origin).as_micros() % (1 << 32);
         let elapsed = u32::try_from(elapsed).unwrap_or(u32::MAX);
         self.config.counter_at_zero.wrapping_add(elapsed)
     }
 
-    /// How many frames and datagrams the forwarder has handled since its start.
+    /// Returns how many frames and datagrams the forwarder has handled since it was turned on.
     pub fn counts(&self) -> ForwarderCounts {
         self.counts
     }
@@ -244,11 +252,13 @@ impl Forwarder {
         self.config.gateway
     }
 
-    /// Handles a frame whose transmission has ended. The `tmst` in the frame's `rxpk` shows when
-    /// the transmission ended ([`OnAir::ends_at`]), even if this function is called slightly late.
+    /// Handles a frame whose transmission has ended. The `tmst` reported to the server is the time
+    /// at which the transmission ended ([`OnAir::ends_at`]), even if this function is called
+    /// slightly late.
     ///
-    /// * The forwarder ignores a frame that is on none of its channels. The downlinks of other
-    ///   gateways have inverted polarity, so the forwarder does not receive them.
+    /// * The forwarder ignores a frame that does not match any of its receive channels. A gateway
+    ///   does not receive frames with inverted polarity, so it never overhears a downlink that
+    ///   another gateway transmits.
     pub fn handle_frame(&mut self, now: Instant, frame: &OnAir, signal: Signal) {
         if !self.is_on() || self.heard.len() >= HEARD_MAX {
             return;
@@ -261,10 +271,11 @@ impl Forwarder {
         }
     }
 
-    /// Makes the forwarder send a received frame to the server a second time, at the time `at`.
-    /// Before this function, call [`Self::handle_frame`] for the same frame. The repeated frame has
-    /// the same `tmst` as the original one, but is sent in a separate PUSH_DATA. In a real network,
-    /// a datagram can be buffered and delivered twice.
+    /// Makes the forwarder send a received uplink to the server a second time, at the given
+    /// instant. Call [`Self::handle_frame`] for the same frame before calling this function. The
+    /// repeated frame has the same `tmst` as the original one, but is sent in a separate PUSH_DATA.
+    /// The duplicate simulates a real network, in which a datagram can be buffered and delivered
+    /// twice.
     pub fn forward_again(&mut self, frame: &OnAir, signal: Signal, at: Instant) {
         if self.is_on()
             && self.again.len() < AGAIN_MAX
@@ -308,18 +319,19 @@ impl Forwarder {
                 self.handle_txpk(now, token, &txpk);
             }
             (Ok(_), Socket::Up | Socket::Down) => self.drop("unexpected"),
-            // After invalid JSON or a missing field, the reference forwarder writes a log line, and
-            // sends no TX_ACK.
+            // If the JSON is invalid or a field is missing, the reference forwarder logs a message
+            // and sends no TX_ACK.
             (Err(error), Socket::Up | Socket::Down) => self.drop(error.reason()),
         }
     }
 
-    /// Returns the next effect; `None` if there is none now.
+    /// Returns the forwarder's next output, or `None` if no output is pending.
     pub fn poll_effect(&mut self) -> Option<ForwarderEffect> {
         self.effects.pop_front()
     }
 
-    /// When to call [`Self::handle_timeout`] next, and the name of that deadline.
+    /// Returns the time at which to call [`Self::handle_timeout`] next, together with the name of
+    /// that deadline.
     pub fn poll_timeout(&self, now: Instant) -> Option<(Instant, &'static str)> {
         let transmission = self
             .queue
@@ -348,8 +360,8 @@ impl Forwarder {
             let starts_at = now.saturating_sub(Duration::from_micros(u64::from(late_us)));
             let silent_us = self.config.conf.concentrator.silent_before_us();
             if starts_at < self.sends_until + Duration::from_micros(silent_us.into()) {
-                // While the radio sends a frame, the reference forwarder drops a new frame, and
-                // logs "concentrator is currently emitting".
+                // The reference forwarder drops a frame if the radio is still transmitting the
+                // previous frame, and logs "concentrator is currently emitting".
                 self.drop("emitting");
                 continue;
             }
@@ -388,8 +400,8 @@ impl Forwarder {
         }
     }
 
-    /// The forwarder's report (`rxpk`) about a received frame; `None` if no channel of the
-    /// forwarder can receive it.
+    /// Builds the `rxpk` object that reports a received frame to the server. Returns `None` if none
+    /// of the gateway's channels can receive the frame.
     fn rxpk(&self, frame: &OnAir, signal: Signal) -> Option<Rxpk> {
         let Ear { channel, rf_chain } = self.ear(frame)?;
         Some(Rxpk {
@@ -476,8 +488,9 @@ impl Forwarder {
         }
     }
 
-    /// Checks a downlink and adds it to the concentrator's queue. The checks have the same order as
-    /// in the reference forwarder: time, frequency, power, free time in the queue.
+    /// Checks a downlink and adds it to the concentrator's queue. The checks run in the same order
+    /// as in the reference forwarder: timing, frequency, power, and finally a free time slot in the
+    /// queue.
     ///
     /// * Returns the transmit power in dBm, if it differs from the requested power.
     fn schedule(&mut self, now: Instant, txpk: &Txpk) -> Result<Option<i8>, TxStatus> {

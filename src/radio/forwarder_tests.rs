@@ -30,7 +30,8 @@ fn config(concentrator: Concentrator) -> ForwarderConfig {
     ForwarderConfig::new(EUI, GlobalConf::stock(&EU868, concentrator), [7; 32])
 }
 
-/// A forwarder that was started at 0 s and has sent its first PULL_DATA.
+/// Returns a running forwarder that was started at time zero and has already sent its first
+/// PULL_DATA.
 fn started() -> Forwarder {
     started_as(Concentrator::Sx1301)
 }
@@ -249,7 +250,9 @@ fn what_is_taken_while_the_radio_sends_is_not_sent() {
     assert_eq!(decide(&mut forwarder, 0, &txpk(TxTiming::Counter(100_000))), TxStatus::Ok);
     forwarder.handle_timeout(at(100_000));
     assert!(matches!(drain(&mut forwarder)[..], [ForwarderEffect::Radiate(_)]));
-    // The first frame has left the queue, but its transmission takes 31 ms.
+    // The first frame has left the downlink queue, but it will be on the air for another 31 ms. The
+    // forwarder checks for collisions only against queued frames. The forwarder therefore fails to
+    // notice that the second frame overlaps the first, and accepts the second frame.
     let amidst = txpk(TxTiming::Counter(140_000));
     assert_eq!(decide(&mut forwarder, 101_000, &amidst), TxStatus::Ok);
     forwarder.handle_timeout(at(140_000));
@@ -293,7 +296,8 @@ fn frames_leave_at_their_moment_also_across_the_wrap() {
     let mut forwarder = Forwarder::new(settings);
     forwarder.start(Instant::ZERO);
     drain(&mut forwarder);
-    // One second after the start, the concentrator's counter has the value 499,999.
+    // The concentrator's microsecond counter starts at `u32::MAX - 500_000`. After one second, the
+    // counter has wrapped around and reads 499,999.
     assert_eq!(decide(&mut forwarder, 0, &txpk(TxTiming::Counter(499_999))), TxStatus::Ok);
     assert_eq!(decide(&mut forwarder, 0, &txpk(TxTiming::Immediately)), TxStatus::Ok);
     assert_eq!(forwarder.poll_timeout(at(0)), Some((at(1_000_000), "transmission")));
@@ -304,7 +308,7 @@ fn frames_leave_at_their_moment_also_across_the_wrap() {
     let [ForwarderEffect::Radiate(frame)] = effects.as_slice() else { panic!("{effects:?}") };
     assert_eq!((frame.starts_at, frame.eirp_dbm), (at(1_000_000), 14));
     assert_eq!(frame.airtime, airtime(SF7, 4, false));
-    // If `handle_timeout` is called late, the frame still has its original start time.
+    // A downlink starts at its scheduled time even if `handle_timeout` is called late.
     let mut late = forwarder.clone();
     late.handle_timeout(at(1_500_000));
     assert!(matches!(drain(&mut late).as_slice(),
@@ -364,8 +368,9 @@ fn faults_strike_as_told() {
     assert_eq!(drain(&mut forwarder), [], "a reset concentrator has forgotten its queue");
 }
 
-/// Returns the `tmst` of the frame that the forwarder has sent in a PUSH_DATA; `None` if it has
-/// sent nothing.
+/// Drains the forwarder's output, and asserts that the forwarder sent either nothing or one
+/// PUSH_DATA with a single uplink. Returns the uplink's `tmst`, or `None` if the forwarder sent
+/// nothing.
 fn pushed(forwarder: &mut Forwarder) -> Option<u32> {
     let effects = drain(forwarder);
     let [ForwarderEffect::Send { socket: Socket::Up, bytes }] = effects.as_slice() else {
@@ -385,7 +390,8 @@ fn a_frame_may_go_up_a_second_time_with_the_counter_of_its_hearing() {
     forwarder.forward_again(&frame, SIGNAL, at(5_000_000));
     forwarder.handle_timeout(at(1_010_000));
     let first = pushed(&mut forwarder);
-    // The repeated frame keeps its original `tmst`, even after a restart of the concentrator.
+    // When the forwarder sends an uplink a second time, the duplicate has the original `tmst`, even
+    // if the concentrator has restarted in between.
     forwarder.reset_counter(at(2_000_000), 7);
     forwarder.handle_timeout(at(4_999_999));
     assert_eq!(pushed(&mut forwarder), None);

@@ -1,10 +1,12 @@
-//! The "just in time" queue of a concentrator, which accepts or refuses downlinks by their
-//! transmission time.
+//! A concentrator's "just in time" downlink queue. The queue accepts or rejects each downlink
+//! depending on when the downlink is to be sent.
 //!
 //! The queue computes times with the concentrator's 32-bit counter, which wraps. Because the
-//! counter wraps, a time in the past cannot be distinguished from a time in the far future. A late
-//! frame is therefore refused with TOO_EARLY. Source: jitqueue.c of Lora-net/packet_forwarder 4.0.1
-//! and of Lora-net/sx1302_hal 2.1.0.
+//! counter wraps, a time in the past cannot be distinguished from a time in the far future. The
+//! counter wraps about every 71 minutes. A frame that is one second late therefore appears to be
+//! about 71 minutes early. The queue therefore mistakes a late frame for an early one, and rejects
+//! it with TOO_EARLY. Source: jitqueue.c of Lora-net/packet_forwarder 4.0.1 and of
+//! Lora-net/sx1302_hal 2.1.0.
 
 use lorawan::TxStatus;
 
@@ -15,14 +17,15 @@ use crate::stock::Concentrator;
 pub(crate) const QUEUE_LEN_MAX: usize = 32;
 /// Time in microseconds that the radio needs to start a transmission.
 const START_US: u32 = 1_500;
-/// Safety margin in the pause between two frames, in microseconds.
+/// Safety margin added to the gap between two transmissions, in microseconds.
 const MARGIN_US: u32 = 1_000;
-/// Maximum time between accepting a frame and sending it, in microseconds: four beacon periods.
+/// How far in advance a frame can be queued, in microseconds. The limit equals four class B beacon
+/// periods.
 const LEAD_MAX_US: u32 = 512_000_000;
 
 impl Concentrator {
-    /// Time in microseconds from the moment when the radio gets a frame until it starts to send the
-    /// frame.
+    /// The forwarder hands a frame to the radio this many microseconds before the frame is due to
+    /// be transmitted.
     const fn look_ahead_us(self) -> u32 {
         match self {
             Self::Sx1301 => 30_000,
@@ -30,7 +33,8 @@ impl Concentrator {
         }
     }
 
-    /// Minimum waiting time of a frame without a scheduled time, in microseconds.
+    /// Even a frame marked "send immediately" waits at least this many microseconds before the
+    /// gateway transmits it.
     const fn immediate_us(self) -> u32 {
         match self {
             Self::Sx1301 => 1_000_000,
@@ -38,19 +42,22 @@ impl Concentrator {
         }
     }
 
-    /// Minimum time in microseconds before a transmission. The time is counted from the PULL_RESP
-    /// or from the end of the previous frame.
+    /// Minimum lead time that the gateway needs to prepare a transmission, in microseconds. When a
+    /// PULL_RESP arrives, the requested transmission time must be at least this far in the future.
+    /// This value is also the minimum gap between two consecutive transmissions.
     const fn gap_us(self) -> u32 {
         START_US + self.look_ahead_us() + MARGIN_US
     }
 
     /// Minimum time between the end of one frame and the start of the next one, in microseconds.
-    /// The forwarder's thread checks the queue every 10 ms.
+    /// The radio must be idle when the next frame is handed to it. The forwarder only polls its
+    /// queue every 10 ms, so it can hand a frame to the radio up to 10 ms late.
     pub(crate) const fn silent_before_us(self) -> u32 {
         self.look_ahead_us() - 10_000
     }
 
-    /// The airtime in microseconds, rounded to whole milliseconds as in Semtech's queue.
+    /// Returns the frame's airtime in microseconds. The result is always a multiple of 1,000,
+    /// because Semtech's queue computes airtime in whole milliseconds.
     fn airtime_us(self, frame: &OnAir) -> u32 {
         let micros = u32::try_from(frame.airtime.as_micros()).unwrap_or(u32::MAX);
         let rounding = match self {
@@ -61,7 +68,7 @@ impl Concentrator {
     }
 }
 
-/// A downlink that waits for its transmission time.
+/// A queued downlink that has not been transmitted yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Queued {
     /// The value of the concentrator's counter when the transmission begins.
@@ -70,7 +77,8 @@ pub(crate) struct Queued {
     pub(crate) frame: OnAir,
 }
 
-/// The concentrator's downlink queue, in no particular order because it holds only a few frames.
+/// The concentrator's downlink queue. The entries are not sorted, because the queue only holds a
+/// few frames.
 #[derive(Clone, Debug)]
 pub(crate) struct JitQueue {
     concentrator: Concentrator,
@@ -85,9 +93,9 @@ impl JitQueue {
     /// Adds a frame that is to be sent at the counter value `tmst`. If `tmst` is `None`, the frame
     /// is sent as soon as possible.
     ///
-    /// * `counter`: the present value of the concentrator's counter.
-    /// * Returns the counter value at which the frame will begin.
-    /// * Errors: the status that the forwarder sends in its TX_ACK.
+    /// * `counter`: the current value of the concentrator's counter.
+    /// * Returns the frame's scheduled transmission time, as a value of the concentrator's counter.
+    /// * Errors: if the frame is rejected, returns the error status to report in the TX_ACK.
     pub(crate) fn enqueue(
         &mut self,
         counter: u32,
@@ -95,7 +103,7 @@ impl JitQueue {
         frame: OnAir,
     ) -> Result<u32, TxStatus> {
         if self.entries.len() >= QUEUE_LEN_MAX {
-            // The reference forwarder reports a full queue as a collision.
+            // Semtech's forwarder also returns COLLISION_PACKET when its queue is full.
             return Err(TxStatus::CollisionPacket);
         }
         let airtime_us = self.concentrator.airtime_us(&frame);
@@ -124,14 +132,15 @@ impl JitQueue {
         let late = |entry: &Queued| counter.wrapping_sub(entry.tmst);
         let (position, _) = (0..)
             .zip(&self.entries)
-            // If `late` is more than half of the counter's range, the frame's time is still in the
-            // future.
+            // `late` uses wrapping subtraction, so it returns a very large number for a frame that
+            // is not due yet. If `late` returns more than `u32::MAX / 2`, the frame is therefore
+            // skipped.
             .filter(|(_, entry)| late(entry) <= u32::MAX / 2)
             .max_by_key(|(_, entry)| late(entry))?;
         Some(self.entries.swap_remove(position))
     }
 
-    /// Microseconds until the next frame must be passed to the radio.
+    /// Returns the number of microseconds until the next frame's transmission time.
     pub(crate) fn next_in_us(&self, counter: u32) -> Option<u32> {
         let ahead = |entry: &Queued| {
             let ahead = entry.tmst.wrapping_sub(counter);
@@ -152,9 +161,9 @@ impl JitQueue {
         })
     }
 
-    /// Returns the earliest counter value at which a frame without a scheduled time can start. The
-    /// start is late enough for the minimum waiting time, and the frame does not overlap any other
-    /// frame.
+    /// Finds the earliest free time slot for a frame that has no scheduled transmission time.
+    /// Returns the start of the free slot as a concentrator timestamp (`tmst`). The slot begins at
+    /// least `immediate_us` microseconds from now, and does not overlap any queued frame.
     fn first_gap(&self, counter: u32, airtime_us: u32) -> Result<u32, TxStatus> {
         let soon = counter.wrapping_add(self.concentrator.immediate_us());
         let after_others = self.entries.iter().map(|entry| {

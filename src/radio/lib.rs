@@ -1,15 +1,17 @@
 //! A simulated end device and a simulated packet forwarder for the demo, the simulator and the
-//! tests. The simulated device and forwarder do no I/O. The simulated encryption and timing follow
-//! the standard. The server itself never uses this crate.
+//! tests. The simulated device and forwarder do no I/O. They implement encryption and timing as the
+//! LoRaWAN standard specifies. The server itself never uses this crate.
 //!
 //! * [`Device`] activates itself, sends uplinks and opens receive windows. For each frame in its
 //!   receive windows, the device reports whether it has accepted the frame, or why not
 //!   ([`Verdict`]).
-//! * [`Forwarder`] converts frames to datagrams and datagrams to frames like Semtech's forwarder,
-//!   with the same limits of its downlink queue.
+//! * [`Forwarder`] mimics Semtech's packet forwarder, including the limits of the downlink queue.
+//!   The forwarder sends uplinks to the server as datagrams, and transmits the downlinks that it
+//!   receives from the server.
 //! * [`OnAir`] is a frame in the air between device and forwarder. The caller must pass each frame
-//!   to the device or forwarder that receives it. Pass an uplink to the forwarder when the uplink
-//!   *ends*. Pass a downlink to the device when the downlink *begins*.
+//!   to the device or forwarder that receives it. Pass an uplink to the forwarder when the device
+//!   has *finished* transmitting. Pass a downlink to the device as soon as the gateway *begins*
+//!   transmitting.
 
 mod air;
 mod chance;

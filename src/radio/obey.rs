@@ -1,4 +1,4 @@
-//! How a simulated device executes the MAC commands of the network. Source: LoRaWAN 1.0.4 §5.
+//! Executes the network's MAC commands on a simulated device. Source: LoRaWAN 1.0.4 §5.
 
 use clock::GpsTime;
 use lorawan::{DownlinkMacCommand, LINK_ADR_KEEP, LinkAdrReq, MacCommand as _, UplinkMacCommand};
@@ -9,13 +9,13 @@ use crate::device::Device;
 use crate::verdict::DeviceEffect;
 
 impl Device {
-    /// Executes a block of MAC commands in order. Commands after an unknown one are ignored,
-    /// because the length of an unknown command is unknown too.
+    /// Executes a block of MAC commands in order. Parsing stops at the first unknown command,
+    /// because the device cannot determine that command's length.
     pub(crate) fn obey(&mut self, block: &[u8], signal: Signal) {
         let mut adr_block = Vec::new();
         for command in DownlinkMacCommand::walk(block).map_while(Result::ok) {
-            // From LoRaWAN 1.0.2 on, a device executes consecutive LinkADRReq commands together, or
-            // none of them.
+            // Since LoRaWAN 1.0.2, consecutive LinkADRReq commands are atomic: the device applies
+            // either all of them or none.
             if let DownlinkMacCommand::LinkAdrReq(request) = command {
                 adr_block.push(request);
                 continue;
@@ -74,8 +74,11 @@ impl Device {
                     });
                 }
             }
-            // LinkADRReq commands are executed as a block in `obey_link_adr`. The device ignores
-            // the commands for LoRaWAN 1.1, class B, relays and regions that are not supported yet.
+            // The caller never passes a LinkADRReq to this function, because consecutive LinkADRReq
+            // commands must be executed together. `obey_link_adr` executes each block of LinkADRReq
+            // commands. The device ignores all other commands listed here, because it does not
+            // support LoRaWAN 1.1, class B or relays. TxParamSetupReq is ignored because the
+            // regions that use it are not supported yet.
             DownlinkMacCommand::LinkAdrReq(_)
             | DownlinkMacCommand::TxParamSetupReq { .. }
             | DownlinkMacCommand::ResetConf { .. }

@@ -1,5 +1,5 @@
-//! The channels of one device, and the frequency on which the network answers an uplink on each
-//! channel.
+//! Tracks the channels of one device. Each channel has an uplink frequency, and a frequency for the
+//! network's reply.
 //!
 //! The tables in [`Region`] contain all regional values. Source: RP002-1.0.4 §2, LoRaWAN 1.0.4 §5.
 
@@ -30,7 +30,7 @@ pub(crate) struct Choice {
     pub(crate) modulation: Modulation,
 }
 
-/// Frequency and modulation for which a receive window listens.
+/// The frequency and modulation that the device uses in a receive window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tuning {
     pub(crate) frequency_hz: u32,
@@ -48,8 +48,8 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// Creates the region's default channels. If `enabled` is given, only the channels in this list
-    /// are enabled.
+    /// Creates the region's default channels. `enabled` lists the indices of the channels to
+    /// enable, or is `None` to enable all channels.
     pub(crate) fn new(region: &'static Region, enabled: Option<&[u8]>) -> Self {
         let mut channels: Vec<_> = (0_u8..)
             .zip(region.uplink_channels())
@@ -77,7 +77,8 @@ impl Plan {
     }
 
     /// Chooses at random one of the enabled channels that allow `data_rate`. If no enabled channel
-    /// allows `data_rate`, chooses any enabled channel and its lowest data rate.
+    /// allows `data_rate`, the function picks a random enabled channel and uses that channel's
+    /// lowest data rate.
     pub(crate) fn choose(&self, data_rate: u8, chance: &mut Chance) -> Option<Choice> {
         let on: Vec<(u8, PlanChannel)> = (0_u8..)
             .zip(&self.channels)
@@ -96,7 +97,7 @@ impl Plan {
         Some(Choice { index, uplink_hz: channel.uplink_hz, data_rate, modulation })
     }
 
-    /// Frequency and modulation of RX1 after a transmission.
+    /// Returns the frequency and modulation of the RX1 window that follows the given uplink.
     pub(crate) fn rx1(&self, sent: Choice, rx1_dr_offset: u8) -> Option<Tuning> {
         let own = self.channel(sent.index).and_then(|channel| channel.rx1_hz);
         let frequency_hz = own.or_else(|| self.region.rx1_frequency(sent.uplink_hz))?;
@@ -122,8 +123,8 @@ impl Plan {
         self.region.sub_band(frequency_hz).is_some()
     }
 
-    /// Applies the CFList of a join-accept. A CFList for the wrong kind of channel plan, fixed or
-    /// dynamic, is ignored.
+    /// Applies the CFList of a join-accept. The CFList is ignored if its type does not match the
+    /// region. A dynamic channel plan needs frequencies, and a fixed plan needs channel masks.
     pub(crate) fn apply_cf_list(&mut self, list: &CfList) {
         let fixed = self.region.is_fixed_plan();
         match list {
@@ -207,9 +208,9 @@ impl Plan {
     }
 
     /// Adds or changes a channel, or removes it if the frequency is 0 Hz. Returns two flags:
-    /// whether the device can use the frequency, and whether it can use the data rates. The
-    /// function changes the channel only if both flags are true. The region's default channels
-    /// cannot be changed.
+    /// whether the device can use the frequency, and whether it can use the data rates. The channel
+    /// is left unchanged if the frequency or the data rates are rejected. The region's default
+    /// channels cannot be changed.
     pub(crate) fn new_channel(
         &mut self,
         index: u8,
@@ -229,8 +230,8 @@ impl Plan {
     }
 
     /// Changes the RX1 frequency of a channel. Returns two flags: whether the device can use the
-    /// frequency, and whether the channel exists. The function changes the channel only if both
-    /// flags are true.
+    /// frequency, and whether the channel exists. Nothing changes if the frequency is rejected or
+    /// the channel does not exist.
     pub(crate) fn dl_channel(&mut self, index: u8, frequency_hz: u32) -> (bool, bool) {
         let freq_ok = self.knows_frequency(frequency_hz);
         let channel = self.channels.get_mut(usize::from(index)).and_then(Option::as_mut);

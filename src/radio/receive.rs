@@ -1,4 +1,4 @@
-//! How a simulated device handles a frame that it has received completely.
+//! Processes a frame after a simulated device has finished receiving it.
 //!
 //! Source: LoRaWAN 1.0.4 §4.3.1.5 (counters), §6.2.6 (join-accept).
 
@@ -15,12 +15,13 @@ use crate::session::{Session, SessionStart};
 use crate::verdict::{AppDownlink, DeviceEffect, Verdict};
 
 impl Device {
-    /// Decides whether to accept a received frame, and applies an accepted one. Returns whether the
-    /// device has accepted the frame.
+    /// Validates a received frame. If the frame is valid, updates the device's state accordingly.
+    /// Returns whether the device has accepted the frame.
     pub(crate) fn receive(&mut self, reception: Reception) -> bool {
         let verdict = self.judge(&reception);
         let accepted = matches!(verdict, Verdict::Accepted { .. });
-        // The device first reports its verdict about the frame, and then the effects of the frame.
+        // Report whether the frame was accepted (the `Judged` event) before emitting any events
+        // that result from processing the frame.
         self.effects.push_back(DeviceEffect::Judged(verdict));
         if accepted {
             self.take(&reception, verdict);
@@ -96,8 +97,9 @@ impl Device {
         }
     }
 
-    /// Returns the frame counter of the acknowledged uplink. In LoRaWAN 1.1, the MIC of a downlink
-    /// includes the frame counter of the uplink that it acknowledges.
+    /// Returns the extra input that is needed to verify a downlink's MIC: the frame counter of the
+    /// device's current uplink. In LoRaWAN 1.1, when a downlink acknowledges an uplink, the
+    /// uplink's frame counter is an input to the downlink's MIC.
     fn mic_context(&self) -> MicContext {
         match self.exchange.as_ref().map(|exchange| &exchange.errand) {
             Some(Errand::Data(message)) => {
@@ -155,8 +157,9 @@ impl Device {
         let opened = session.ciphers.open(data, fcnt);
         session.last_fcnt_down = Some(fcnt);
         session.adr_ack_cnt = 0;
-        // This downlink shows that the network has received the answers that the device repeats in
-        // each uplink.
+        // The device repeats some MAC answers, such as RXTimingSetupAns, in every uplink until it
+        // receives a downlink. A downlink has now arrived, so the device stops repeating those MAC
+        // answers.
         session.sticky.clear();
         if data.confirmed {
             session.ack_due = Some(data.fcnt);

@@ -7,22 +7,23 @@ const F_OPTS_LEN_MAX: usize = 15;
 /// ADR_ACK_LIMIT: after this many uplinks without a downlink, a device asks the network for a
 /// downlink. Source: RP002-1.0.4 §3.1.
 const ADR_ACK_LIMIT: u32 = 64;
-/// ADR_ACK_DELAY: number of further uplinks without a downlink, after which a device changes to
-/// settings with a longer range.
+/// ADR_ACK_DELAY: the number of uplinks for which a device keeps requesting a downlink. If no
+/// downlink arrives, the device then takes an ADR backoff step.
 const ADR_ACK_DELAY: u32 = 32;
 
-/// The session that a join or personalisation has created.
+/// A device session, created by OTAA or ABP.
 #[derive(Clone, Debug)]
 pub(crate) struct Session {
     pub(crate) dev_addr: DevAddr,
     pub(crate) keys: SessionKeys,
     pub(crate) ciphers: SessionCiphers,
-    /// The frame counter of the next uplink; `None` after the last possible one.
+    /// The frame counter of the next uplink, or `None` if the counter is exhausted.
     pub(crate) next_fcnt_up: Option<u32>,
     /// The highest frame counter of an accepted downlink. Support for LoRaWAN 1.1 will need a
     /// second field, because 1.1 has two downlink counters.
     pub(crate) last_fcnt_down: Option<u32>,
-    /// The low 16 bits of a downlink's frame counter. The next uplink acknowledges this downlink.
+    /// Set when the next uplink must acknowledge a confirmed downlink. The value is the low 16 bits
+    /// of that downlink's frame counter.
     pub(crate) ack_due: Option<u16>,
     pub(crate) rx1_dr_offset: u8,
     pub(crate) rx2_dr: u8,
@@ -33,14 +34,15 @@ pub(crate) struct Session {
     pub(crate) tx_power: u8,
     /// NbTrans, 1 to 15.
     pub(crate) nb_trans: u8,
-    /// MaxDutyCycle: with the value n, the device is allowed to send for at most 1 / 2^n of the
-    /// time.
+    /// MaxDutyCycle: a value of n limits the device's duty cycle to 1 / 2^n.
     pub(crate) max_duty_cycle: u8,
     /// Number of uplinks since the last downlink.
     pub(crate) adr_ack_cnt: u32,
-    /// Answers to MAC commands that the device sends only once.
+    /// Pending MAC command answers. The device sends these answers once and does not repeat them in
+    /// later uplinks.
     pub(crate) answers: Vec<UplinkMacCommand>,
-    /// Answers to MAC commands that the device repeats in each uplink until it receives a downlink.
+    /// Sticky MAC command answers. The device repeats these answers in every uplink until it
+    /// receives a downlink.
     pub(crate) sticky: Vec<UplinkMacCommand>,
 }
 
@@ -56,13 +58,13 @@ pub(crate) struct SessionStart {
     pub(crate) data_rate: u8,
 }
 
-/// What a device does if it has received no downlink for a long time.
+/// The ADR backoff action that a device takes after a long time without any downlink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BackOff {
     /// The device keeps its settings.
     None,
-    /// The device must use a higher power, a lower data rate or more channels, to increase its
-    /// range.
+    /// The device must try to restore connectivity by using more power, a lower data rate or more
+    /// channels.
     Step,
 }
 
@@ -89,10 +91,11 @@ impl Session {
         }
     }
 
-    /// The FOpts of the next uplink: first the repeated answers, then as many other MAC commands as
-    /// fit.
+    /// Builds the FOpts field of the next uplink. Some MAC answers must be repeated in every
+    /// uplink, and these are written first. The remaining MAC commands are then appended until
+    /// FOpts is full.
     ///
-    /// * `requests`: MAC commands that the application has asked the device to send.
+    /// * `requests`: MAC commands that the device itself initiates, such as LinkCheckReq.
     pub(crate) fn f_opts(&self, requests: &[UplinkMacCommand]) -> Vec<u8> {
         let mut bytes = Vec::new();
         for command in self.sticky.iter().chain(&self.answers).chain(requests) {
@@ -109,8 +112,8 @@ impl Session {
         self.adr_ack_cnt >= ADR_ACK_LIMIT
     }
 
-    /// Counts a new uplink. Returns whether the device must now use a higher power, a lower data
-    /// rate or more channels.
+    /// Increments the count of uplinks sent since the last downlink. Returns whether the device has
+    /// gone so long without a downlink that an ADR backoff step is due.
     pub(crate) fn count_uplink(&mut self) -> BackOff {
         self.adr_ack_cnt = self.adr_ack_cnt.saturating_add(1);
         let beyond = self.adr_ack_cnt.saturating_sub(ADR_ACK_LIMIT);

@@ -3,22 +3,25 @@
 //!
 //! Source: Lora-net/packet_forwarder, `lora_pkt_fwd/global_conf.json` (EU868) and
 //! `lora_pkt_fwd/cfg/global_conf.json.PCB_E336.US902.basic`; Lora-net/sx1302_hal,
-//! `packet_forwarder/global_conf.json.sx1250.EU868` and `.US915`. This module does not use
-//! Semtech's US902 file without a board name, because it contains no power table. Without a power
-//! table, a forwarder refuses every downlink.
+//! `packet_forwarder/global_conf.json.sx1250.EU868` and `.US915`.
+//! Semtech also ships a generic US902 configuration file, but that file has no transmit power
+//! table, so this module does not use it. A forwarder rejects every downlink if it has no table of
+//! supported transmit powers.
 
 use lorawan::{Modulation, Region};
 
-/// The radio chip of a gateway. Each chip has a packet forwarder of its own.
+/// The radio chip of a gateway. Semtech publishes a separate packet forwarder for each chip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Concentrator {
-    /// The chip SX1301, with lora_pkt_fwd 4.0.1 of Lora-net/packet_forwarder.
+    /// An SX1301 gateway. It runs version 4.0.1 of `lora_pkt_fwd`, from the repository
+    /// Lora-net/packet_forwarder.
     Sx1301,
-    /// The chip SX1302, with lora_pkt_fwd 2.1.0 of Lora-net/sx1302_hal.
+    /// An SX1302 gateway. It runs version 2.1.0 of `lora_pkt_fwd`, from the repository
+    /// Lora-net/sx1302_hal.
     Sx1302,
 }
 
-/// The settings `radio_0` or `radio_1`.
+/// The `radio_0` or `radio_1` section of `global_conf.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RadioConf {
     /// The centre frequency of the radio, in hertz.
@@ -35,18 +38,21 @@ pub struct RadioConf {
 /// receives SF7 to SF12 with a bandwidth of 125 kHz.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MultiSfConf {
-    /// Number of the radio that receives this channel.
+    /// Index of the radio that receives this channel.
     pub radio: u8,
-    /// The setting `if`: distance of the channel from the radio's centre frequency, in hertz.
+    /// The channel's offset from the radio's centre frequency, in hertz (`if` in
+    /// `global_conf.json`).
     pub if_hz: i32,
 }
 
-/// The settings `chan_Lora_std`: a channel with only one bandwidth and one spreading factor.
+/// The `chan_Lora_std` section of `global_conf.json`, which defines a channel with a fixed
+/// bandwidth and spreading factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoraStdConf {
-    /// Number of the radio that receives this channel.
+    /// Index of the radio that receives this channel.
     pub radio: u8,
-    /// The setting `if`: distance of the channel from the radio's centre frequency, in hertz.
+    /// The channel's offset from the radio's centre frequency, in hertz (`if` in
+    /// `global_conf.json`).
     pub if_hz: i32,
     /// Bandwidth in hertz.
     pub bandwidth: u32,
@@ -54,21 +60,24 @@ pub struct LoraStdConf {
     pub spread_factor: u8,
 }
 
-/// The settings `chan_FSK`: the channel for FSK modulation.
+/// The `chan_FSK` section of `global_conf.json`, which defines the channel for FSK modulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FskConf {
-    /// Number of the radio that receives this channel.
+    /// Index of the radio that receives this channel.
     pub radio: u8,
-    /// The setting `if`: distance of the channel from the radio's centre frequency, in hertz.
+    /// The channel's offset from the radio's centre frequency, in hertz (`if` in
+    /// `global_conf.json`).
     pub if_hz: i32,
     /// Bit rate in bits per second.
     pub datarate: u32,
 }
 
-/// The settings of a `global_conf.json` that decide which frames a gateway receives and sends.
+/// The radio settings from a gateway's `global_conf.json`. These settings determine which frames
+/// the gateway can receive and send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GlobalConf {
-    /// Chip of the gateway, from the name of the section `SX1301_conf` or `SX130x_conf`.
+    /// The gateway's concentrator chip. In `global_conf.json`, the section name `SX1301_conf` or
+    /// `SX130x_conf` identifies the chip.
     pub concentrator: Concentrator,
     /// Antenna gain in dBi. The forwarder subtracts the antenna gain from the requested power
     /// (`powe`).
@@ -79,7 +88,7 @@ pub struct GlobalConf {
     pub chan_multi_sf: [MultiSfConf; 8],
     /// `chan_Lora_std`.
     pub chan_lora_std: LoraStdConf,
-    /// The settings `chan_FSK`; `None` if the channel is disabled.
+    /// The `chan_FSK` section of `global_conf.json`, or `None` if the FSK channel is disabled.
     pub chan_fsk: Option<FskConf>,
     /// The `rf_power` values of the gain table, in dBm.
     pub rf_power: &'static [i8],
@@ -97,8 +106,8 @@ const fn sends(freq: u32, tx_freq_min: u32, tx_freq_max: u32) -> RadioConf {
     RadioConf { freq, tx_enable: true, tx_freq_min, tx_freq_max }
 }
 
-/// Channels at 868.1, 868.3 and 868.5 MHz on `radio_1`, and five channels from 867.1 to 867.9 MHz
-/// on `radio_0`.
+/// The eight multi-SF channels for EU868. `radio_1` listens on 868.1, 868.3 and 868.5 MHz.
+/// `radio_0` listens on five channels from 867.1 to 867.9 MHz.
 const EU868_MULTI_SF: [MultiSfConf; 8] = [
     multi_sf(1, -400_000),
     multi_sf(1, -200_000),
@@ -156,8 +165,8 @@ const US915_SX1302: GlobalConf = GlobalConf {
     ..US915_SX1301
 };
 
-/// The numbers of the channel and of the RF chain that receive a frame: `chan` and `rfch` of an
-/// `rxpk`.
+/// Identifies the channel and the RF chain on which a frame is received (the `chan` and `rfch`
+/// fields of an `rxpk`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ear {
     pub(crate) channel: u8,
@@ -165,8 +174,8 @@ pub(crate) struct Ear {
 }
 
 impl GlobalConf {
-    /// Semtech's configuration for a region and a chip. In US915, the SX1301 configuration receives
-    /// sub-band 1, and the SX1302 configuration receives sub-band 2.
+    /// Returns Semtech's reference configuration for the given region and concentrator chip. In
+    /// US915, an SX1301 gateway listens on sub-band 1, and an SX1302 gateway listens on sub-band 2.
     #[must_use]
     pub fn stock(region: &Region, concentrator: Concentrator) -> Self {
         match (region.is_fixed_plan(), concentrator) {
@@ -177,9 +186,11 @@ impl GlobalConf {
         }
     }
 
-    /// The configuration of gateway `number` in a network in which all gateways receive the same
-    /// channels. In EU868, the SX1301 and SX1302 configurations receive the same channels, so the
-    /// gateways use them alternately. In US915, every gateway has the SX1302 configuration.
+    /// Returns the configuration for the gateway with index `number`, in a network whose gateways
+    /// all listen on the same channels. In EU868, the gateways are alternately SX1301 and SX1302,
+    /// so that both chips are exercised. In US915, the SX1301 and SX1302 default to different
+    /// sub-bands. All US915 gateways therefore use the SX1302, so that they listen on the same
+    /// sub-band.
     #[must_use]
     pub fn mixed(region: &Region, number: usize) -> Self {
         let is_older = !region.is_fixed_plan() && number.is_multiple_of(2);
@@ -192,13 +203,13 @@ impl GlobalConf {
         self.radios.get(usize::from(rf_chain)).filter(|radio| radio.tx_enable)
     }
 
-    /// The power in dBm with which the gateway really sends a frame.
+    /// Returns the power in dBm at which the gateway actually transmits a frame.
     ///
     /// * `wanted`: the requested power at the antenna connector, in dBm.
-    /// * Returns `None` if the forwarder refuses the requested power. The forwarder for SX1301
-    ///   accepts only the powers in its gain table. The forwarder for SX1302 uses the next lower
-    ///   power of its gain table. If the requested power is below all powers of the table, the
-    ///   forwarder for SX1302 uses the lowest power of the table.
+    /// * Returns `None` if the forwarder rejects the requested power. The forwarder for SX1301
+    ///   accepts only the powers in its gain table. The SX1302 forwarder rounds the requested power
+    ///   down to the nearest entry in its gain table. If the requested power is below every entry
+    ///   in the gain table, the SX1302 forwarder uses the lowest entry.
     pub(crate) fn power(&self, wanted: i8) -> Option<i8> {
         match self.concentrator {
             Concentrator::Sx1301 => self.rf_power.contains(&wanted).then_some(wanted),

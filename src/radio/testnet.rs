@@ -1,8 +1,8 @@
-//! A simulated network with one device, for the tests of this crate. The network knows the device's
-//! keys. Each test determines the network's answers.
+//! A mock network server with one device, for this crate's tests. The mock server knows the
+//! device's keys. Each test specifies how the mock server responds to the device's uplinks.
 //!
-//! The simulated network computes the receive windows itself, from the region's tables. A test thus
-//! finds a difference between the device's receive windows and those of the network.
+//! The mock server computes the receive windows itself, from the region's tables. If the device
+//! computes different receive windows, it misses the downlink and the test fails.
 
 use std::collections::VecDeque;
 
@@ -21,7 +21,7 @@ pub(crate) const APP_KEY: Key =
 pub(crate) const DEV_ADDR: DevAddr = DevAddr::from_be_bytes([0x26, 0x01, 0x12, 0x34]);
 pub(crate) const SIGNAL: Signal = Signal { rssi_dbm: -60, snr_ddb: 85 };
 
-/// Whether the network answers an uplink, and in which receive window.
+/// Whether the mock server answers an uplink, and in which receive window.
 #[derive(Clone, Debug)]
 pub(crate) enum Answer {
     Silence,
@@ -29,7 +29,7 @@ pub(crate) enum Answer {
     Rx2,
 }
 
-/// One uplink that the network has received and decrypted.
+/// One uplink that the mock server has received and decrypted.
 #[derive(Clone, Debug)]
 pub(crate) struct Heard {
     pub(crate) frame: OnAir,
@@ -39,7 +39,7 @@ pub(crate) struct Heard {
     pub(crate) opened: OpenedData,
 }
 
-/// The state of the simulated network.
+/// The state of the mock network server.
 pub(crate) struct Network {
     pub(crate) region: &'static Region,
     pub(crate) ciphers: Option<SessionCiphers>,
@@ -119,7 +119,7 @@ impl Network {
         }
     }
 
-    /// Builds the next downlink with the MAC commands and the payload that are set.
+    /// Builds the next downlink from the pending MAC commands and the pending payload.
     pub(crate) fn downlink(&mut self, ack: bool) -> Vec<u8> {
         let f_opts = DownlinkMacCommand::encode_all(&core::mem::take(&mut self.commands));
         let (f_port, payload, confirmed) = match self.payload.take() {
@@ -170,13 +170,13 @@ impl Network {
     }
 }
 
-/// A simulated device, its network, and the present time.
+/// A simulated device, the mock network server, and the current simulated time.
 pub(crate) struct World {
     pub(crate) device: Device,
     pub(crate) network: Network,
     pub(crate) now: Instant,
-    /// How the network answers the next uplinks: the first entry is for the next uplink. The
-    /// network does not answer uplinks for which the list has no entry.
+    /// The mock server's responses to the upcoming uplinks, in order. When this queue is empty, the
+    /// mock server sends no downlinks.
     pub(crate) answers: VecDeque<Answer>,
     pub(crate) sent: Vec<(OnAir, Sent)>,
 }
@@ -203,7 +203,8 @@ impl World {
         );
     }
 
-    /// Runs the device's exchange to its end. Returns the device's effects, without the
+    /// Runs the simulation until the device has finished sending its current frame and listening
+    /// for a reply. Returns the events (`DeviceEffect`) that the device emitted, except for its
     /// transmissions.
     pub(crate) fn run(&mut self) -> Vec<DeviceEffect> {
         let mut effects = Vec::new();

@@ -1,4 +1,5 @@
-//! The effects of a simulated device, and its verdicts about received frames.
+//! The events that a simulated device emits, and the reasons why the device can miss or reject a
+//! frame.
 
 use bytes::Bytes;
 use clock::{GpsTime, Instant};
@@ -6,8 +7,8 @@ use lorawan::{DevAddr, DevNonce, JoinNonce, ParseError};
 
 use crate::air::OnAir;
 
-/// Why a device did not receive a frame. Most frames are for other devices, so a missed frame is no
-/// error.
+/// The reason why a device did not receive a frame. Missing a frame is normal, because most frames
+/// are meant for other devices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Missed {
     /// No receive window is open.
@@ -22,10 +23,10 @@ pub enum Missed {
         /// The frequency on which the device listens, in hertz.
         listening_hz: u32,
     },
-    /// The device listens for a different modulation.
+    /// The frame's modulation does not match that of the open receive window.
     #[error("listening for another modulation")]
     Modulation,
-    /// The frame is an uplink, which a device cannot receive because of its polarity.
+    /// The frame has the polarity of an uplink, so a device cannot receive it.
     #[error("the polarity is an uplink's")]
     Polarity,
 }
@@ -44,16 +45,16 @@ pub enum Verdict {
     Unexpected,
     /// The frame has the DevAddr of another session.
     OtherAddress(DevAddr),
-    /// The MIC is right, but the frame counter was already used, so the frame is a repetition or a
-    /// replay.
+    /// The MIC is valid, but the frame counter has already been used, so the frame is a
+    /// retransmission or a replay.
     Replayed {
         /// Frame counter of the frame.
         fcnt: u32,
         /// The highest frame counter that the device has accepted.
         last: u32,
     },
-    /// The frame counter is more than MAX_FCNT_GAP ahead, which LoRaWAN versions before 1.0.4
-    /// refuse.
+    /// The frame counter has jumped ahead by more than MAX_FCNT_GAP. Devices older than LoRaWAN
+    /// 1.0.4 reject such a frame.
     FCntGap {
         /// Frame counter of the frame.
         fcnt: u32,
@@ -64,7 +65,8 @@ pub enum Verdict {
     Mic,
     /// The MIC of a join-accept is wrong, because the frame is for another device or forged.
     JoinMic,
-    /// The JoinNonce is too low: LoRaWAN 1.0.4 requires one above the last accepted JoinNonce.
+    /// The JoinNonce is too low. LoRaWAN 1.0.4 requires each JoinNonce to be greater than the last
+    /// accepted one.
     JoinNonce {
         /// JoinNonce of the join-accept.
         seen: JoinNonce,
@@ -85,13 +87,15 @@ pub struct AppDownlink {
     pub f_port: u8,
     /// The decrypted payload.
     pub payload: Bytes,
-    /// Whether the downlink was confirmed, so that the next uplink acknowledges it.
+    /// Whether the downlink is a confirmed frame, which the device must acknowledge in its next
+    /// uplink.
     pub confirmed: bool,
-    /// FPending: whether more downlinks wait in the network.
+    /// FPending: whether the network has more downlinks queued for the device.
     pub f_pending: bool,
 }
 
-/// What a device has sent, for checks in the simulator and in tests.
+/// Identifies a frame that a device has sent. The simulator and the tests use this information in
+/// their checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
     /// A join-request.
@@ -103,15 +107,15 @@ pub enum Sent {
     Data {
         /// The 32-bit frame counter.
         fcnt: u32,
-        /// Number of this transmission of the frame, counted from 1.
+        /// Which transmission attempt this is, starting at 1.
         attempt: u8,
     },
 }
 
-/// An effect of a device.
+/// An event that a simulated device reports to its caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeviceEffect {
-    /// The device begins to send a frame now.
+    /// The device starts transmitting a frame now.
     Transmit {
         /// The frame that the device sends.
         frame: OnAir,
@@ -127,7 +131,8 @@ pub enum DeviceEffect {
         /// JoinNonce of the join-accept.
         join_nonce: JoinNonce,
     },
-    /// The device received no valid join-accept in either window, and the exchange is over.
+    /// The join attempt has failed, because the device received no valid join-accept in either
+    /// receive window.
     JoinFailed,
     /// The device has received a payload for its application.
     Delivered(AppDownlink),
@@ -140,18 +145,21 @@ pub enum DeviceEffect {
     },
     /// The device has received a DeviceTimeAns.
     Time {
-        /// The network's GPS time at the end of the uplink with the DeviceTimeReq.
+        /// The network's GPS time at the end of the uplink that carried the DeviceTimeReq.
         gps: GpsTime,
-        /// Time on the device's own clock at which the uplink with the DeviceTimeReq ended.
+        /// The time at which the device finished sending the DeviceTimeReq uplink, according to its
+        /// own clock.
         uplink_ended_at: Instant,
     },
-    /// The exchange of a data frame is over.
+    /// The device has finished sending a data frame, including all retransmissions and receive
+    /// windows.
     Done {
         /// The 32-bit frame counter of the uplink.
         fcnt: u32,
-        /// Whether the frame was confirmed and has been acknowledged.
+        /// Whether the uplink was a confirmed frame and the network acknowledged it.
         acked: bool,
-        /// Whether the device received any downlink in this exchange.
+        /// Whether the device received a downlink in reply to the uplink or to one of its
+        /// retransmissions.
         heard: bool,
     },
 }

@@ -1,14 +1,17 @@
-//! Deliberate bugs that test the simulator's checkers. The crate lists the bugs, and tells the
-//! server's code which bug is planted.
+//! Deliberate bugs that test the simulator's checkers. This crate lists the bugs, and lets the
+//! server code check which bug is currently enabled ("planted").
 //!
-//! The server's code calls [`planted`] at the places where an engineer could make the same mistake.
-//! Without the feature `sabotage`, [`planted`] always returns `false`. Without the feature, the
-//! compiler also removes the code and the name of each bug. Only the simulator enables the feature
-//! `sabotage`. In the simulator, `plant` plants one bug in the thread that calls it. Each run of
-//! the simulator uses one thread, so parallel tests do not affect each other.
+//! Each deliberate bug is an `if` branch in the server code. The branch runs only when [`planted`]
+//! returns `true` for that bug. Each bug imitates a mistake that an engineer could plausibly make
+//! in that part of the server. Unless the Cargo feature `sabotage` is enabled, the function
+//! [`planted`] always returns `false`. When the `sabotage` feature is disabled, the compiler also
+//! removes each bug's code and name from the binary. Only the simulator enables the feature
+//! `sabotage`. The simulator calls `plant` to enable one deliberate bug for the current thread.
+//! Each run of the simulator uses one thread, so parallel tests do not affect each other.
 //!
-//! To add a bug, add a line to the table below, and one `if` where an engineer would make the
-//! mistake. Then check with `cargo sim sabotage --bug NAME` that the simulator finds the bug.
+//! To add a deliberate bug, add a line to the table below. Then add one `if` to the server code,
+//! and put the faulty behaviour inside it. Then check with `cargo sim sabotage --bug NAME` that the
+//! simulator finds the bug.
 
 #[cfg(any(test, feature = "sabotage"))]
 mod planting;
@@ -18,8 +21,8 @@ mod props;
 pub use planting::{Planted, plant, planted};
 pub use props::{as_hashed, last_answer};
 
-/// Returns whether this bug is planted. Without the feature `sabotage`, the result is always
-/// `false`.
+/// Returns whether the given deliberate bug is enabled. Without the feature `sabotage`, the result
+/// is always `false`.
 #[cfg(not(any(test, feature = "sabotage")))]
 #[must_use]
 #[inline(always)]
@@ -27,20 +30,20 @@ pub const fn planted(_: Bug) -> bool {
     false
 }
 
-/// Makes a variant of `Bug` from each line of the table below. The macro also makes the functions
-/// that describe the bugs to the simulator.
+/// Generates one `Bug` variant for each line of the table below. The macro also generates the
+/// methods that describe the bugs to the simulator.
 macro_rules! bugs {
     ($(
         #[doc = $breaks:literal]
         $bug:ident: $name:literal, [$($checker:literal),+], $scenario:literal;
     )+) => {
-        /// A bug that the simulator can plant.
+        /// A deliberate bug that the simulator can enable ("plant").
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Bug { $(#[doc = $breaks] $bug,)+ }
 
         #[cfg(any(test, feature = "sabotage"))]
         impl Bug {
-            /// All bugs that the simulator can plant.
+            /// All deliberate bugs that the simulator can enable.
             pub const ALL: &[Self] = &[$(Self::$bug),+];
 
             /// The bug's name on the command line.
@@ -55,14 +58,14 @@ macro_rules! bugs {
                 match self { $(Self::$bug => $breaks.trim_ascii()),+ }
             }
 
-            /// The checkers that must all find the bug.
+            /// The names of the checkers that must each detect this bug.
             #[must_use]
             pub const fn catchers(self) -> &'static [&'static str] {
                 match self { $(Self::$bug => &[$($checker),+]),+ }
             }
 
-            /// The scenario in which the checkers must find the bug, as a file name without folder
-            /// and extension.
+            /// The name of the scenario in which the checkers must detect this bug. The name is the
+            /// scenario's file name without directory or extension.
             #[must_use]
             pub const fn scenario(self) -> &'static str {
                 match self { $(Self::$bug => $scenario),+ }
@@ -72,171 +75,172 @@ macro_rules! bugs {
 }
 
 bugs! {
-    // Bugs in the storage of data.
-    /// The storage acknowledges a batch of writes before the batch is durable.
+    // The following deliberate bugs affect how a node stores data on disk.
+    /// The storage acknowledges a batch of writes before it is durable.
     AckBeforeFsync: "ack-before-fsync", ["S7"], "first_light";
-    /// The second power cut of a machine returns its disk to the content at the first power cut.
+    /// A second power failure rolls the disk back to the time of the first failure.
     StaleDisk: "stale-disk", ["S1", "S6", "S7"], "first_light";
-    /// A node ignores a failed fsync and continues.
+    /// A node ignores a failed fsync and keeps running instead of stopping.
     FsyncErrorIgnored: "fsync-error-ignored", ["expect"], "fsync_error_stops";
-    /// The storage reports a batch as written although the full disk has refused it.
+    /// A write fails on a full disk, but the storage reports success.
     FullDiskAnswered: "full-disk-answered", ["V1"], "disk_full_each_site";
-    /// A node does not check the checksums of records, so it returns corrupt data.
+    /// A node does not verify record checksums, so it returns corrupt data.
     ChecksumUnchecked: "checksum-unchecked", ["audit"], "rot_at_rest";
-    /// Raft counts a log entry as stored before the entry is durable.
+    /// A node wrongly tells Raft that a log entry is on disk before the write has finished.
     EventBeforeCommit: "event-before-commit", ["S12", "S7"], "first_light";
 
-    // Bugs in the handling of uplinks.
-    /// A copy or a retransmission of the last uplink counts as a new uplink.
+    // Planted bugs in the handling of uplinks.
+    /// A duplicate or retransmission of the latest uplink is accepted as new.
     DedupOff: "dedup-off", ["S6"], "first_light";
-    /// An uplink is accepted as new even if its frame counter is up to 16 below the last one.
+    /// An old uplink is wrongly accepted if its FCnt is at most 16 below the latest FCnt.
     ReplayWindow: "replay-window", ["S6"], "replay_attack";
-    /// A frame with a wrong MIC is accepted for the first session with its DevAddr.
+    /// A frame with a bad MIC is accepted as long as its DevAddr matches a session.
     MicUnchecked: "mic-unchecked", ["S13"], "replay_attack";
-    /// The upper 16 bits of the uplink counter never change.
+    /// The upper 16 bits of the uplink frame counter are never incremented.
     UpperHalfFrozen: "upper-half-frozen", ["expect"], "fcnt16_wrap";
-    /// A stopping node does not wait until the log has decided the accepted frames.
+    /// A node shuts down without waiting for its pending uplinks to be committed.
     FramesDroppedAtStop: "frames-dropped-at-stop", ["S7"], "lone_node_stops";
 
-    // Bugs in the handling of frames that had to wait.
-    /// The log refuses a late frame if it has accepted a newer frame of the device.
+    // The following deliberate bugs affect uplinks that the cluster cannot commit immediately.
+    /// A delayed uplink is rejected if a newer one has already been committed.
     LateFramesRefused: "late-frames-refused", ["S7"], "netsplit_rejoin";
-    /// The log does not record which counter values it has passed over.
+    /// The cluster does not record gaps in a device's uplink frame counters.
     GapsForgotten: "gaps-forgotten", ["S7"], "netsplit_rejoin";
-    /// A node that is cut off acknowledges a frame before the frame is on a disk.
+    /// A partitioned node acknowledges an uplink before saving it to disk.
     AckBeforeHold: "ack-before-hold", ["S7"], "netsplit_2_1";
-    /// A restarted node forgets the frames that wait on its disk.
+    /// After a restart, a node forgets the uplinks that it had buffered on disk.
     HoldNotRecalled: "hold-not-recalled", ["S7"], "netsplit_restart";
-    /// A node that restarts while it is cut off uses its downlink numbers from the beginning again.
+    /// A partitioned node wrongly reuses downlink frame counters after a restart.
     CursorNotRecalled: "cursor-not-recalled", ["S1"], "netsplit_restart";
-    /// A node with no room for waiting frames drops frames that it has acknowledged.
+    /// When a node's uplink buffer is full, even acknowledged uplinks are dropped.
     FullHoldDropsAll: "full-hold-drops-all", ["S7"], "netsplit_full_hold";
-    /// A node reports that none of its frames waits, although some do.
+    /// A node falsely reports that all its buffered uplinks have been committed.
     SettledTooEarly: "settled-too-early", ["S7"], "netsplit_settled";
 
-    // Bugs in the cluster's decisions about its members.
-    /// A new leader continues the measurement of an earlier leadership when it cleans members.
+    // Planted bugs in the handling of unreachable and returning cluster members. When a member has
+    // been unreachable for a long time, the leader marks it as `Cleaned` and stops waiting for it.
+    /// A re-elected leader does not reset its timers for unreachable members.
     CleanedTooEarly: "cleaned-too-early", ["S16"], "autoclean_flapping";
-    /// The leader cleans members even if too few remain.
+    /// The leader ignores the minimum cluster size when it gives up on an unreachable member.
     CleanedBelowLeast: "cleaned-below-least", ["S16"], "netsplit_longer_than_autoclean";
-    /// A node without a majority cleans the members that it does not hear.
+    /// A node without a quorum tries to mark unreachable members as `Cleaned`.
     CleanedByMinority: "cleaned-by-minority", ["S16"], "autoclean_returns";
-    /// The leader measures the absence of a member from its last look, so it cleans no member.
+    /// A member that stays unreachable is never marked as `Cleaned`.
     NeverCleaned: "never-cleaned", ["V6"], "autoclean_returns";
-    /// The log grants the downlink numbers of a cleaned member again, although it still uses them.
+    /// The cluster reassigns an unreachable node's downlink frame counters.
     TwoAllocators: "two-allocators", ["S2"], "autoclean_returns";
-    /// A returning member counts as up as soon as the leader hears it.
+    /// A reconnected member is wrongly marked as up while it is still catching up.
     HealingSkipped: "healing-skipped", ["S17"], "autoclean_returns";
-    /// The leader restarts the next member before the previous one is back.
+    /// The leader restarts the next member before the previous one is back up.
     RebootedTogether: "rebooted-together", ["S17"], "netsplit_reboot";
 
-    // Bugs in the activation of devices.
-    /// Only the proposing node checks a DevNonce, so the log can accept the same DevNonce twice.
+    // The following deliberate bugs affect device activation.
+    /// The state machine skips the DevNonce check, so a DevNonce can be reused.
     DevNonceOutsideApply: "dev-nonce-outside-apply", ["S4"], "first_light";
-    /// The log forgets used DevNonces, so a replayed join-request creates another session.
+    /// The server forgets past DevNonces, so it accepts a replayed join-request.
     DevNonceForgotten: "dev-nonce-forgotten", ["S4"], "replay_attack";
-    /// Every join-accept for a device contains the same JoinNonce.
+    /// The server wrongly uses the same JoinNonce in every join-accept for a device.
     JoinNonceRepeats: "join-nonce-repeats", ["S5"], "join_storm";
 
-    // Bugs in the handling of downlinks.
-    /// The log grants downlink numbers again that a restarted node might already have used.
+    // Planted bugs in the handling of downlinks.
+    /// When a node restarts, its reserved downlink frame counters are wrongly issued again.
     GrantGivenBack: "counter-reuse-after-restart", ["S1"], "first_light";
-    /// A repeated uplink gets an answer with new content but the old downlink number.
+    /// The reply to a retransmitted uplink has new content but the same FCnt.
     RepeatBuiltAnew: "repeat-built-anew", ["S1"], "rough_weather";
-    /// A reset of a device's uplink counter resets its downlink counter, too, under the same keys.
+    /// The downlink FCnt restarts along with the uplink FCnt, under the same keys.
     ResetRestartsDownlinks: "reset-restarts-downlinks", ["S1"], "abp_reset";
-    /// A node swaps each pair of downlink counter values (1, 0, 3, 2), even outside its grant.
+    /// A node wrongly sends downlink FCnts out of order (1, 0, 3, 2), even unreserved FCnts.
     CounterOutOfOrder: "counter-out-of-order", ["S3"], "first_light";
-    /// An unconfirmed downlink stays in the queue after it was sent, and is sent again.
+    /// An unconfirmed downlink stays queued and is sent a second time.
     ItemHandedOutTwice: "item-handed-out-twice", ["S8"], "first_light";
-    /// An unconfirmed downlink returns to the queue when no gateway reports it as sent.
+    /// An unconfirmed downlink is wrongly queued again if no TX_ACK arrives.
     RequeuedAfterSilence: "requeued-after-silence", ["S8"], "rough_weather";
-    /// A confirmed downlink is sent again without limit until the device acknowledges it.
+    /// An unacknowledged confirmed downlink is retried forever.
     ConfirmedWithoutEnd: "confirmed-without-end", ["S8"], "first_light";
-    /// The newest item in a device's downlink queue is sent first.
+    /// A device's queued downlinks are sent newest first instead of oldest first.
     QueueLifo: "queue-lifo", ["S8"], "swarm";
-    /// The answer to a confirmed uplink never carries a queued downlink.
+    /// The reply to a confirmed uplink never carries a queued downlink.
     AckStarvesQueue: "ack-starves-queue", ["V7"], "first_light";
-    /// A downlink is sent although its receive window is over.
+    /// A downlink is sent even though its receive window has already closed.
     LateWindow: "late-window", ["V5"], "slow_disk";
-    /// Every downlink is sent with at least 20 dBm, even where the limit is lower.
+    /// Every downlink is sent at 20 dBm or more, ignoring any lower power limit.
     TooLoud: "too-loud", ["S20"], "first_light";
 
-    // Bugs that clients of MQTT or of the API notice.
-    /// A restarted node drops the MQTT messages that wait for its earlier clients.
+    // The following deliberate bugs are visible to MQTT or API clients.
+    /// When a node restarts, the messages queued for its MQTT clients are lost.
     QueueLostAtStart: "queue-lost-at-start", ["S19"], "rough_weather";
-    /// Snapshots leave out persistent MQTT sessions, so a restart loses these sessions.
+    /// Snapshots omit persistent MQTT sessions, so a restart loses the sessions.
     SessionNotInSnapshot: "session-not-in-snapshot", ["S19"], "first_light";
-    /// When a client reconnects, it does not get its unacknowledged QoS 1 and 2 messages again.
+    /// Unacknowledged QoS 1 and 2 messages are not resent when a client reconnects.
     NotSentAgain: "not-sent-again", ["S19"], "rough_weather";
-    /// A new retained message does not replace the old one of its topic.
+    /// A new retained message does not replace the previous one on the same topic.
     RetainedNotReplaced: "retained-not-replaced", ["S19"], "swarm";
-    /// A client gets its SUBACK before the other nodes know the route.
+    /// A SUBACK is sent too early, before the other nodes know of the subscription.
     SubackBeforeRoute: "suback-before-route", ["S19"], "broker_rounds";
-    /// A node drops the routes of another node when the link fails, and never gets them back.
+    /// When a peer's link fails, the peer's subscriptions are forgotten for good.
     RoutesForgottenAtCut: "routes-forgotten-at-cut", ["V2"], "partition_keeps_live_routes";
-    /// A node does not send its routes again to a node that has restarted.
+    /// A node does not resend its MQTT subscriptions to a peer that has restarted.
     RoutesNotCopiedAgain: "routes-not-copied-again", ["V2"], "node_kill_routes";
-    /// Messages with QoS 1 or 2 do not wait for a node that is cut off.
+    /// QoS 1 and 2 messages for an unreachable node are dropped, not buffered.
     MaskedGetsNothing: "masked-gets-nothing", ["S19"], "partition_keeps_live_routes";
-    /// In the mode `ring`, a holder answers that it has no subscriber itself.
+    /// With `routing.mode = ring`, a node tells its peers it has no subscribers.
     HolderForgetsItself: "holder-forgets-itself", ["S19"], "ring_rounds";
-    /// A transient connection stays open when its client connects to another node.
+    /// A clean-session MQTT client can be connected to two nodes at the same time.
     TakeOverUnheard: "take-over-unheard", ["S19"], "broker_rounds";
-    /// A node publishes a will itself, although the log publishes it, too.
+    /// An MQTT will is published twice, once locally and once through the Raft log.
     WillTwice: "will-twice", ["S19"], "broker_rounds";
-    /// No survivor publishes the wills of a dead node's clients.
+    /// When a node dies, no other node publishes the wills of its MQTT clients.
     WillDiesWithNode: "will-dies-with-node", ["S19"], "node_kill_routes";
-    /// The messages of a shared subscription stay with a member that has gone.
+    /// Messages queued for a departed shared subscriber are not redistributed.
     SharedNotHandedOn: "shared-not-handed-on", ["S19"], "broker_rounds";
-    /// The API reports a downlink as queued before the log has accepted it.
+    /// The API reports a downlink as queued before the cluster has committed it.
     AnswerBeforeCommit: "answer-before-commit", ["S9"], "api_histories";
-    /// An API call that only reads gets the answer to the previous identical call.
+    /// Repeating an API read returns the previous result instead of current data.
     StaleRead: "stale-read", ["S9"], "api_histories";
 
-    // Bugs that only a cluster of several nodes can show.
-    /// A restarted leader continues to lead in its old term, even if its disk has lost entries.
+    // Planted bugs that only appear in a cluster of several nodes.
+    /// A restarted leader keeps leading in its old term, even if it lost log entries.
     LeaderRestore: "leader-restore", ["S10"], "leader_restore_lost_tail";
-    /// A device's new home node can use the same downlink counter values as the old home node.
+    /// A node that takes over a device reuses the old node's downlink counters.
     GrantFromLo: "grant-from-lo", ["S2"], "node_dies_between_uplink_and_rx2";
-    /// A node sends a downlink over the oldest path to the gateway, and not over the newest.
+    /// A downlink is routed via the node with the oldest PULL_DATA, not the newest.
     StalePath: "stale-path", ["V5"], "gateway_moves_node";
-    /// A follower answers API calls from its own state, even if that state is out of date.
+    /// A follower answers API calls from its local state, even if that is stale.
     ReadWithoutBarrier: "read-without-barrier", ["S9"], "cluster_api_histories";
-    /// A leader with a full disk assumes that all disks are full, so it continues to lead.
+    /// A leader with a full disk fails to transfer leadership to a node with free space.
     FullLeaderStays: "full-leader-stays", ["expect"], "disk_full_leader";
-    /// A leader continues to lead although a member reaches only another voter.
+    /// A leader with a broken link fails to transfer leadership to a better-connected node.
     BrokenLinkIgnored: "broken-link-ignored", ["expect"], "netsplit_one_link";
-    /// A node on a copied data folder votes as if it had lost no votes and no log entries.
+    /// A node with a copied data folder votes in Raft as if it were up to date.
     CopyTrusted: "copy-trusted", ["S10"], "restored_folder";
-    /// A node that restarts while it joins asks for admission again under a new request id.
+    /// A node that restarts while joining the cluster retries with a new request ID.
     AdmissionRenamed: "admission-renamed", ["S22"], "joiner_loses_power";
-    /// Nodes that discovery has found start a cluster without a majority of the expected nodes.
+    /// Discovery wrongly forms a cluster without a majority of the expected nodes.
     FoundsWithWhomItSees: "founds-with-whom-it-sees", ["S10"], "discovery_wrong_answers";
-    /// The age of event rows follows the leader's wall clock, so a wrong clock deletes rows.
+    /// Events expire too early if the leader's wall clock is ahead.
     AgeByWallClock: "age-by-wall-clock", ["S7"], "clock_days_ahead";
-    /// Links do not check the Raft id, so a node that lost its data still counts as a member.
+    /// Peers fail to check a wiped node's Raft ID, and mistake the node for the old member.
     FormerSelf: "former-self", ["S22"], "former_self";
-    /// Links use only addresses from the log, so members that have all moved cannot reconnect.
+    /// Nodes ignore a peer's new address, and keep using the one in the Raft log.
     OldAddressOnly: "old-address-only", ["V1"], "new_addresses";
-    /// A node that recovers without its majority uses old downlink counter values again.
+    /// Downlink frame counters are wrongly reused after recovery from a lost majority.
     RenewedNumbersAgain: "renewed-numbers-again", ["S1"], "majority_lost_for_good";
-    /// A peer without the cluster's cookie gets an error message instead of no answer.
+    /// A node wrongly replies to a peer that does not know the cluster cookie.
     StrangerAnswered: "stranger-answered", ["S15"], "dedup_across_nodes";
 
-    // Bugs that concern secrets, limits, hostile input and determinism.
-    /// The nonce for the encryption of a secret contains the secret's own bytes in plaintext.
+    // The following deliberate bugs involve secrets, limits, hostile input and determinism.
+    /// An encrypted secret leaks, because its plaintext is copied into the nonce.
     KeyInClear: "key-in-clear", ["S14"], "first_light";
-    /// The root key of each device that activates is written to the log output.
+    /// A device's root key is written to the log output when the device activates.
     SecretInLog: "secret-in-log", ["S14"], "first_light";
-    /// A node drops a malformed datagram of a gateway without counting it.
+    /// A node drops a malformed gateway datagram without counting it.
     SilentRefusal: "silent-refusal", ["refusals"], "malformed_flood";
-    /// The list of unregistered gateways grows without limit.
+    /// A node fails to limit the size of its list of unregistered gateways.
     UnknownGatewaysUnbounded: "unknown-gateways-unbounded", ["S21"], "replay_attack";
-    /// The task that writes to a connection continues after the connection has ended.
+    /// A connection's writer task keeps running after the connection has closed.
     ConnectionLeak: "connection-leak", ["S21"], "clients_come_and_go";
-    /// A node panics if a gateway sends a datagram that is not UTF-8.
+    /// A node panics if a gateway sends a datagram that is not valid UTF-8.
     PanicOnInput: "panic-on-input", ["S22"], "rough_weather";
-    /// The changes of a log entry are reported in an order that differs between processes.
+    /// The changes made by a log entry are reported in a nondeterministic order.
     HashOrder: "hash-order", ["S23"], "first_light";
 }

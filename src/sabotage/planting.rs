@@ -1,5 +1,5 @@
-//! Plants one bug in one thread, until the guard of the bug is dropped. This module exists only
-//! with the feature `sabotage`.
+//! Enables a deliberate bug for the current thread, until the returned RAII guard is dropped. This
+//! module exists only with the feature `sabotage`.
 
 use std::cell::Cell;
 use std::marker::PhantomData;
@@ -10,23 +10,24 @@ thread_local! {
     static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
-/// Returns whether this bug is planted in this thread.
+/// Returns whether the given deliberate bug is enabled on the current thread.
 #[must_use]
 pub fn planted(bug: Bug) -> bool {
     PLANTED.get() == Some(bug)
 }
 
-/// The guard of a planted bug. When the guard is dropped, the bug is removed.
+/// An RAII guard that keeps a deliberate bug enabled. Dropping the guard disables the bug.
 #[derive(Debug)]
 #[must_use = "dropping it removes the bug"]
 pub struct Planted {
-    /// Keeps the guard in its thread, because a raw pointer is not `Send`.
+    /// The raw pointer type makes the guard `!Send`, so the guard cannot move to another thread.
     _here: PhantomData<*const ()>,
 }
 
-/// Plants a bug in the thread that calls this function.
+/// Enables a deliberate bug for the current thread.
 ///
-/// Panics if another bug is already planted, because a run must show the effects of one bug only.
+/// Panics if another bug is already enabled, because a simulation run must test only one bug at a
+/// time.
 pub fn plant(bug: Bug) -> Planted {
     let before = PLANTED.replace(Some(bug));
     assert!(before.is_none(), "{before:?} is planted already");

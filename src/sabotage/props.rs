@@ -1,5 +1,5 @@
-//! Helpers for the two planted bugs that need more code than one `if`. Without the feature
-//! `sabotage` these helpers do nothing.
+//! Helpers for the two deliberate bugs whose code does not fit into a single `if`. Without the
+//! feature `sabotage` these helpers do nothing.
 
 #[cfg(any(test, feature = "sabotage"))]
 use std::{any::Any, cell::Cell, cell::RefCell, collections::BTreeMap};
@@ -16,19 +16,23 @@ thread_local! {
     };
 }
 
-/// Puts `things` into an order that differs between processes, like the order of a map that hashes
-/// with a random key.
+/// Reorders the slice in a way that varies between processes, imitating the iteration order of a
+/// randomly seeded hash map.
 ///
-/// The order depends on the process id and the address of the code, which differ between processes.
-/// A `RandomState` would give the same order in each run, because the simulator controls the
-/// system's random numbers.
+/// The reordering is pseudo-random. Its seed combines the process ID with the memory address of
+/// this function. Both values differ from one process to the next. The standard library's
+/// `RandomState` cannot serve as the seed, because it is not random inside the simulator. The
+/// simulator makes the system's randomness deterministic, so `RandomState` would yield the same
+/// seed in every process.
 pub fn as_hashed<T>(things: &mut [T]) {
     #[cfg(any(test, feature = "sabotage"))]
     {
         let key = u64::from(std::process::id()) ^ (as_hashed::<T> as *const () as u64 >> 12);
         let order = ORDERS.get();
         ORDERS.set(order.wrapping_add(1));
-        // Each call uses another bit of the key, so that the orders of two processes soon differ.
+        // Either reverse the slice or leave it unchanged, depending on one bit of the seed.
+        // Successive calls use successive bits of the seed. Two processes with different seeds
+        // therefore produce different orders within a few calls.
         let spread = key.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         if spread.rotate_left(order % 64) & 1 == 1 {
             things.reverse();
@@ -37,8 +41,9 @@ pub fn as_hashed<T>(things: &mut [T]) {
     let _ = things;
 }
 
-/// Returns the `fresh` of the previous call with the same `asked`, like an outdated cache. The
-/// first call with a new `asked` returns its own `fresh`.
+/// Imitates a cache that returns outdated API responses. Stores a value under a key, and returns
+/// the value that was previously stored under the same key. If nothing was stored under the key
+/// yet, returns the value that was passed in.
 pub fn last_answer<T: Clone + 'static>(asked: String, fresh: T) -> T {
     #[cfg(any(test, feature = "sabotage"))]
     return ANSWERS.with_borrow_mut(|answers| {
@@ -56,7 +61,7 @@ pub fn last_answer<T: Clone + 'static>(asked: String, fresh: T) -> T {
     }
 }
 
-/// Deletes the data of the last planted bug, so that the next one starts without it.
+/// Resets this module's thread-local state, so that one test run does not affect the next.
 #[cfg(any(test, feature = "sabotage"))]
 pub(crate) fn forget() {
     ORDERS.set(0);

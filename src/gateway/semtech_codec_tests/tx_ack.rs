@@ -40,7 +40,7 @@ fn every_form_of_tx_ack_reads() {
             assert_eq!(encoded, datagram(0x05, body.as_bytes()));
         }
     }
-    // TX_ACK bodies in forms that Semtech's forwarders do not write.
+    // The parser also handles TX_ACK bodies that deviate from Semtech's format.
     for (body, status) in [
         ("{}", TxStatus::Ok),
         (r#"{"txpk_ack":null}"#, TxStatus::Ok),
