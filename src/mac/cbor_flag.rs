@@ -1,5 +1,6 @@
-//! Encodes a flag as `true` if it is set, and omits it otherwise. An entry without the flag has the
-//! same bytes as in versions that do not know the flag.
+//! Encodes a boolean field in CBOR if the field is `true`, and omits the field if it is `false`.
+//! Adding such a boolean field to a type therefore does not change the type's encoding, as long as
+//! the field is `false`.
 
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
@@ -24,12 +25,12 @@ pub(crate) fn decode<C>(
     decoder.bool()
 }
 
-/// A flag that is missing in the encoded data is not set.
+/// Returns `false`, the default for a flag that is missing from the encoded data.
 pub(crate) const fn nil() -> Option<bool> {
     Some(false)
 }
 
-/// Returns true if the flag is not set. The encoder omits a flag that is not set.
+/// Returns whether the encoder should omit the flag, which is the case if the flag is `false`.
 pub(crate) const fn is_nil(flag: &bool) -> bool {
     !*flag
 }

@@ -8,7 +8,7 @@ use lorawan::{CHANNEL_COUNT_MAX, ChannelTextError, parse_channels};
 use crate::ChannelSet;
 
 impl ChannelSet {
-    /// Adds a channel to the set. The set ignores a channel above 95.
+    /// Adds a channel to the set. Does nothing if the channel index is above 95.
     pub fn insert(&mut self, channel: u8) {
         if channel < CHANNEL_COUNT_MAX {
             self.words[usize::from(channel / 64)] |= 1 << (channel % 64);
@@ -35,13 +35,13 @@ impl ChannelSet {
         self.words == [0; 2]
     }
 
-    /// The channels of the set in rising order.
+    /// Iterates over the channel indices in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u8> + '_ {
         (0..CHANNEL_COUNT_MAX).filter(|channel| self.contains(*channel))
     }
 
-    /// The ChMask for the sixteen channels from `16 * bank` on. Bit 0 of the ChMask stands for the
-    /// lowest of the sixteen channels.
+    /// Returns the ChMask for the sixteen channels that start at index `16 * bank`. Bit 0 of the
+    /// ChMask stands for the lowest of the sixteen channels.
     #[must_use]
     pub fn bank(&self, bank: u8) -> u16 {
         (0..16).fold(0, |mask, bit| {
@@ -50,7 +50,7 @@ impl ChannelSet {
         })
     }
 
-    /// Replaces the sixteen channels from `16 * bank` on by those in the ChMask `mask`.
+    /// Applies a ChMask to the sixteen channels that start at index `16 * bank`.
     pub fn set_bank(&mut self, bank: u8, mask: u16) {
         for bit in 0..16 {
             let channel = bank.saturating_mul(16).saturating_add(bit);
@@ -70,13 +70,13 @@ impl FromIterator<u8> for ChannelSet {
 impl FromStr for ChannelSet {
     type Err = ChannelTextError;
 
-    /// Reads a list of channels and ranges that are joined by `+`, such as `8-15+65`.
+    /// Parses a `+`-separated list of channels and ranges, such as `8-15+65`.
     fn from_str(text: &str) -> Result<Self, ChannelTextError> {
         parse_channels(text).map(|channels| channels.into_iter().collect())
     }
 }
 
-/// Writes a list of channels and ranges that are joined by `+`, such as `8-15+65`.
+/// Formats the set as a `+`-separated list of channels and ranges, such as `8-15+65`.
 impl fmt::Display for ChannelSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut separator = "";

@@ -1,6 +1,6 @@
-//! The proposals about frames that the network server makes to the replicated log, and the log's
-//! replies. Proposals and replies are plain values. [`crate::Mac`] makes the proposals, and
-//! `store::State::apply` makes the replies.
+//! Raft proposals and their replies. The network server submits these proposals while it processes
+//! frames. Proposals and replies are plain data types. [`crate::Mac`] creates the proposals, and
+//! `store::State::apply` produces the replies.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -11,8 +11,8 @@ use minicbor::{Decode, Encode};
 
 use crate::{Digest, Grant, MacVersion, NodeId, Sealed, SessionEpoch};
 
-/// Identifies one proposal to the replicated log. If a node repeats the proposal with the same
-/// identifier, the log returns its first reply again.
+/// Uniquely identifies a proposal submitted to the Raft log. A retry with the same identifier
+/// returns the same reply as the first attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct RequestId(
@@ -21,16 +21,16 @@ pub struct RequestId(
     pub [u8; 16],
 );
 
-/// One gateway's reception of a frame, in the form that application events contain.
+/// Metadata about one gateway's reception of a frame, as included in application events.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Reception {
     /// The gateway that heard the frame.
     #[n(0)]
     pub gateway: GatewayEui,
-    /// Random number that distinguishes this reception from other receptions of the gateway.
+    /// Random number that distinguishes this reception from other receptions by the same gateway.
     #[n(1)]
     pub uplink_id: u32,
-    /// Wall time at which this cluster received the frame.
+    /// Wall-clock time at which this cluster received the frame.
     #[n(2)]
     pub ns_time: WallTime,
     /// Time at which the gateway heard the frame, by the gateway's own clock.
@@ -45,45 +45,46 @@ pub struct Reception {
     /// Signal-to-noise ratio in tenths of a decibel; 0 if the gateway did not report it.
     #[n(6)]
     pub snr_ddb: i16,
-    /// Number of the concentrator's IF channel that received the frame.
+    /// Index of the concentrator's IF channel that received the frame.
     #[n(7)]
     pub channel: u8,
-    /// Number of the concentrator's RF chain that received the frame.
+    /// Index of the concentrator's RF chain that received the frame.
     #[n(8)]
     pub rf_chain: u8,
-    /// Number of the gateway's antenna that received the frame.
+    /// Index of the gateway's antenna that received the frame.
     #[n(9)]
     pub antenna: u8,
     /// Value of the concentrator's microsecond counter at the end of the frame; 0 if the gateway
     /// did not report it.
     #[n(10)]
     pub tmst: u32,
-    /// Whether the gateway has checked the PHY checksum and found it right.
+    /// Whether the gateway checked the frame's PHY CRC and found it valid.
     #[n(11)]
     pub crc_ok: bool,
-    /// Shows which values the gateway did not report; `None` if it reported all of them.
+    /// Flags for the metadata fields that the gateway omitted; `None` if the gateway omitted
+    /// nothing.
     #[n(12)]
     pub untold: Option<Untold>,
 }
 
-/// Says which values of a reception are missing. Some self-built gateways do not report the signal
-/// strength, the SNR or the counter.
+/// Records which metadata is missing from a gateway's report of an uplink. Some home-built gateways
+/// do not report the signal strength, the SNR or the concentrator timestamp (`tmst`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Untold {
-    /// Whether the gateway did not report the signal strength.
+    /// True if the gateway did not report the signal strength.
     #[n(0)]
     pub rssi: bool,
-    /// Whether the gateway did not report the signal-to-noise ratio.
+    /// True if the gateway did not report the signal-to-noise ratio.
     #[n(1)]
     pub snr: bool,
-    /// True if the gateway did not report the concentrator's counter.
+    /// True if the gateway did not report the concentrator timestamp (`tmst`).
     #[n(2)]
     pub tmst: bool,
 }
 
 impl Untold {
-    /// Finds the values that the gateway did not report for `uplink`; `None` if it reported all of
-    /// them.
+    /// Determines which metadata fields the gateway omitted from `uplink`. Returns `None` if no
+    /// field is missing.
     #[must_use]
     pub fn of(uplink: &Uplink) -> Option<Self> {
         let untold = Self {
@@ -108,34 +109,36 @@ impl Reception {
         (!self.untold.unwrap_or_default().snr).then_some(self.snr_ddb)
     }
 
-    /// The concentrator's counter in microseconds, if the gateway reported it.
+    /// The concentrator timestamp (`tmst`) in microseconds, if the gateway reported it.
     #[must_use]
     pub fn known_tmst(&self) -> Option<u32> {
         (!self.untold.unwrap_or_default().tmst).then_some(self.tmst)
     }
 }
 
-/// Asks the replicated log to accept an authenticated data frame exactly once. The log compares and
-/// sets the uplink counter.
+/// Asks the cluster to accept an authenticated uplink data frame. The cluster accepts each frame
+/// only once. The replicated state machine checks and updates the session's uplink frame counter in
+/// one atomic step.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AcceptUplink {
     /// The device that sent the frame.
     #[n(0)]
     pub dev_eui: DevEui,
-    /// Epoch of the session whose keys verified the frame.
+    /// Identifies the device session whose keys verified the frame.
     #[n(1)]
     pub session_epoch: SessionEpoch,
-    /// The uplink frame counter with all 32 bits.
+    /// The full 32-bit uplink frame counter.
     #[n(2)]
     pub f_cnt: u32,
     /// Digest that distinguishes the frame from others with the same frame counter.
     #[n(3)]
     pub digest: Digest,
-    /// The node that makes this proposal and that will answer the device.
+    /// Identifies the node that submits this proposal. If the uplink needs a response, the same
+    /// node sends the downlink.
     #[n(4)]
     pub home: NodeId,
-    /// The downlink counter value that the proposing node would use next; `None` if the node knows
-    /// of no granted range.
+    /// The downlink frame counter that the proposing node would use next. `None` if the node is not
+    /// aware of any reserved counter range for the device.
     #[n(5)]
     pub cursor: Option<u32>,
     /// Whether the device wants an acknowledgement (confirmed uplink).
@@ -144,7 +147,8 @@ pub struct AcceptUplink {
     /// FCtrl.ADR of the uplink: the network is allowed to set the data rate.
     #[n(7)]
     pub adr: bool,
-    /// FCtrl.ADRACKReq of the uplink: the device asks for any downlink.
+    /// FCtrl.ADRACKReq of the uplink: the device requests a downlink to confirm that the network
+    /// still hears it.
     #[n(8)]
     pub adr_ack_req: bool,
     /// FCtrl.ACK: the device acknowledges the last confirmed downlink.
@@ -153,7 +157,8 @@ pub struct AcceptUplink {
     /// Class B bit in FCtrl of the uplink: the device has switched to class B.
     #[n(10)]
     pub class_b: bool,
-    /// FPort of the uplink, never 0: MAC commands of port 0 are in `mac_commands`.
+    /// FPort of the uplink. `f_port` is never 0, because a payload on FPort 0 is stored in
+    /// `mac_commands`.
     #[n(11)]
     pub f_port: Option<u8>,
     /// Application payload of the uplink: plaintext if the network server has the AppSKey,
@@ -168,60 +173,62 @@ pub struct AcceptUplink {
     /// Data rate index of the uplink.
     #[n(14)]
     pub dr: u8,
-    /// Centre of the uplink channel, in hertz.
+    /// Centre frequency of the uplink channel, in hertz.
     #[n(15)]
     pub frequency_hz: u32,
     /// Modulation of the uplink.
     #[n(16)]
     pub modulation: Modulation,
-    /// Receptions of the frame by gateways, best first, at most [`crate::RECEPTIONS_MAX`].
+    /// The gateways' receptions of the frame, ordered best first. The list has at most
+    /// [`crate::RECEPTIONS_MAX`] entries.
     #[n(17)]
     pub receptions: Vec<Reception>,
-    /// Wall time at which the cluster first received the frame. The field `time` of the uplink
-    /// event contains the time of this first reception.
+    /// Wall-clock time at which the cluster first received the frame. The uplink event reports this
+    /// timestamp in its `time` field.
     #[n(18)]
     pub received_at: WallTime,
-    /// The node whose gateway heard the frame best; `None` if a gateway of the proposing node heard
-    /// the frame.
+    /// Identifies the node whose gateway received the frame best. `heard_by` is `None` if the node
+    /// responsible for the device received the frame through one of its own gateways.
     #[n(19)]
     pub heard_by: Option<NodeId>,
-    /// Whether the device seems to have restarted its frame counter. If identical bytes arrive too
-    /// late for a repeat, the device has probably restarted.
+    /// Whether the device seems to have restarted its frame counter. The node suspects that the
+    /// device has restarted if an identical frame arrives too late to be a retransmission.
     #[n(20)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub starts_anew: bool,
-    /// Whether the frame has waited at a node because the log could not decide about it. The log
-    /// then also accepts a counter value below the last one, if it lies in a [`crate::Gap`].
+    /// Whether a node had to buffer this frame because the cluster could not commit it promptly. A
+    /// buffered frame can arrive after newer frames. The cluster still accepts a late frame if its
+    /// counter fills a gap in the uplink counters received so far (see [`crate::Gap`]).
     #[n(21)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub late: bool,
 }
 
-/// Reply of the replicated log to an [`AcceptUplink`].
+/// The replicated state machine's reply to an [`AcceptUplink`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum UplinkReply {
-    /// The log has accepted the frame. The log accepts each frame only once.
+    /// The cluster accepted the frame. Each frame is accepted at most once.
     #[n(0)]
     Accepted {
-        /// Epoch of the session after the acceptance. If an ABP device has restarted its frame
-        /// counter, the log raises the epoch.
+        /// Identifies the session that the device is in after the cluster has processed this frame.
+        /// If the frame shows that an ABP device has reset its frame counter, a new session begins.
         #[n(0)]
         session_epoch: SessionEpoch,
-        /// NFCntDown values that the proposing node is allowed to use for downlinks. `None` if no
-        /// counter values are left, or if the log grants them to another node. The proposing node
-        /// can continue to use the counter values that it already had.
+        /// A reserved range of NFCntDown values. The node that submitted the proposal uses these
+        /// values for its downlinks. `None` if the downlink frame counter is exhausted, or if a
+        /// different node is responsible for the device's downlinks. The proposing node can keep
+        /// using any downlink frame counters that were reserved for it earlier.
         #[n(1)]
         grant: Option<Grant>,
     },
-    /// The log has accepted the same frame before.
+    /// The cluster has already accepted this same frame.
     #[n(1)]
     Duplicate {
-        /// The node whose proposal led to the acceptance of the frame.
+        /// The node that first got the cluster to accept this frame.
         #[n(0)]
         winner: NodeId,
     },
-    /// The log refuses the frame, because an earlier frame had the same counter but different
-    /// bytes.
+    /// The frame was rejected because an earlier frame had the same counter but different contents.
     #[n(2)]
     Conflict,
     /// The frame's counter is below that of the last accepted frame.
@@ -234,8 +241,8 @@ pub enum UplinkReply {
     /// The device or its session no longer exists, or the device is disabled.
     #[n(4)]
     Gone,
-    /// The frame's counter is too far above that of the last accepted frame. LoRaWAN limits the
-    /// step between two frame counters only for devices below version 1.0.4.
+    /// The frame's counter is too far above that of the last accepted frame. LoRaWAN limits the gap
+    /// between successive frame counters only in versions before 1.0.4.
     #[n(5)]
     FCntGapTooLarge {
         /// The counter of the last accepted frame.
@@ -244,21 +251,23 @@ pub enum UplinkReply {
     },
 }
 
-/// Asks the replicated log to activate a device once for an authenticated join-request. The log
-/// compares and sets DevNonce and JoinNonce.
+/// Asks the cluster to activate a device (OTAA) after an authenticated join-request. Each
+/// join-request can activate the device only once. The replicated state machine checks that the
+/// DevNonce is unused and the JoinNonce is current, and updates both nonces atomically.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AcceptJoin {
     /// The device that sent the join-request.
     #[n(0)]
     pub dev_eui: DevEui,
-    /// The join server that the join-request names.
+    /// The JoinEUI in the join-request, which identifies the join server.
     #[n(1)]
     pub join_eui: JoinEui,
     /// DevNonce of the join-request.
     #[n(2)]
     pub dev_nonce: DevNonce,
-    /// JoinNonce in the join-accept that the proposing node has built. The log accepts the join
-    /// only with the device's next JoinNonce.
+    /// JoinNonce in the join-accept that the proposing node has built. The replicated state tracks
+    /// which JoinNonce the device must be given next. The cluster rejects the activation if the
+    /// join-accept contains any other JoinNonce.
     #[n(3)]
     pub expected_join_nonce: JoinNonce,
     /// New address of the device, drawn at random by the proposing node.
@@ -282,33 +291,34 @@ pub struct AcceptJoin {
     /// Frequencies of the extra channels in the CFList, in hertz.
     #[n(10)]
     pub extra_channels_hz: Vec<u32>,
-    /// The node that makes this proposal.
+    /// The node that submits this proposal.
     #[n(11)]
     pub home: NodeId,
     /// Data rate index of the join-request.
     #[n(12)]
     pub dr: u8,
-    /// Centre of the uplink channel, in hertz.
+    /// Centre frequency of the uplink channel, in hertz.
     #[n(13)]
     pub frequency_hz: u32,
     /// Modulation of the join-request.
     #[n(14)]
     pub modulation: Modulation,
-    /// Receptions of the join-request by gateways, best first.
+    /// The gateways that received the join-request, ordered from best signal to worst.
     #[n(15)]
     pub receptions: Vec<Reception>,
-    /// Wall time at which the cluster first received the join-request.
+    /// Wall-clock time at which the cluster first received the join-request.
     #[n(16)]
     pub received_at: WallTime,
 }
 
-/// Reply of the replicated log to an [`AcceptJoin`].
+/// The replicated state machine's reply to an [`AcceptJoin`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum JoinReply {
-    /// The log has activated the device, so the node can send the join-accept.
+    /// The cluster has committed the device's activation, so the node can send the join-accept.
     #[n(0)]
     Accepted {
-        /// Epoch of the new session.
+        /// Identifies the device's new session. A session epoch is a per-device counter that
+        /// increases whenever the device activates or resets its frame counter.
         #[n(0)]
         session_epoch: SessionEpoch,
     },
@@ -316,8 +326,9 @@ pub enum JoinReply {
     /// 1.0.4 and 1.1).
     #[n(1)]
     DevNonceUsed,
-    /// The log has accepted another join of the device first. The node must build the join-accept
-    /// again with the JoinNonce `next`.
+    /// The proposed JoinNonce is out of date, because the cluster accepted another join-request
+    /// from the device first. The node must rebuild the join-accept, using the JoinNonce given in
+    /// the `next` field.
     #[n(2)]
     JoinNonceMoved {
         /// The device's next JoinNonce.
@@ -329,43 +340,46 @@ pub enum JoinReply {
     Gone,
 }
 
-/// Asks the replicated log to plan the content of a downlink. The log assigns MAC requests, at most
-/// one item of the downlink queue and, if needed, downlink counter values.
+/// Asks the replicated state machine to choose the contents of a downlink. The reply contains the
+/// MAC requests to send, and at most one item from the downlink queue. If necessary, the state
+/// machine also reserves downlink frame counters for the sending node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PlanDownlink {
-    /// The device that gets the downlink.
+    /// The device to which the downlink is addressed.
     #[n(0)]
     pub dev_eui: DevEui,
-    /// Epoch of the device's session.
+    /// Identifies the device session that the downlink belongs to.
     #[n(1)]
     pub session_epoch: SessionEpoch,
     /// The node that will send the downlink.
     #[n(2)]
     pub home: NodeId,
-    /// The NFCntDown that the sending node would use next; `None` if the node knows of no granted
-    /// range.
+    /// The next unused NFCntDown, as tracked by the node that will send the downlink. `None` if
+    /// that node is not aware of any reserved counter range for the device.
     #[n(3)]
     pub cursor: Option<u32>,
     /// The AFCntDown that the sending node would use next (LoRaWAN 1.1).
     #[n(4)]
     pub a_cursor: Option<u32>,
-    /// Number of bytes of FRMPayload and FOpts that fit into the larger of the two receive windows.
+    /// Maximum combined length of FRMPayload and FOpts, in bytes. If the two receive windows have
+    /// different limits, this is the larger limit.
     #[n(5)]
     pub max_payload: u8,
-    /// Length of the MAC answers that the node must put into the same downlink, in bytes.
+    /// Number of bytes that the downlink needs for answers to the device's MAC commands.
     #[n(6)]
     pub answers_len: u8,
-    /// FCntUp of the uplink that the downlink answers. For each uplink, the log assigns at most one
-    /// item of the downlink queue.
+    /// FCntUp of the uplink that the downlink answers. The cluster assigns at most one queued
+    /// downlink to each uplink.
     #[n(7)]
     pub uplink_f_cnt: u32,
-    /// Whether the node needs only a downlink counter value, because it already knows the content.
-    /// True if the device has repeated an uplink and the node no longer has the first answer.
+    /// If true, the node wants to send an empty ACK, and asks the cluster only for a frame counter.
+    /// The cluster adds neither MAC commands nor a queued payload to that ACK. The node sets this
+    /// flag if a device retransmits an uplink and the first response is no longer cached.
     #[n(8)]
     pub number_only: bool,
 }
 
-/// An item of the downlink queue that the log has assigned to one node for sending.
+/// A queued downlink. The cluster has chosen one node to transmit it to the device.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct HandedOut {
     /// Identifies the queue item.
@@ -382,24 +396,24 @@ pub struct HandedOut {
     #[n(3)]
     #[cbor(with = "crate::cbor_bytes")]
     pub data: Bytes,
-    /// The downlink counter value for which the application has encrypted the payload. The
-    /// encryption is valid only for this counter value.
+    /// The downlink frame counter that the application used to encrypt the payload. The encrypted
+    /// payload is valid only in a downlink with exactly this frame counter.
     #[n(4)]
     pub encrypted_f_cnt: Option<u32>,
 }
 
-/// Reply of the replicated log to a [`PlanDownlink`].
+/// The replicated state machine's reply to a [`PlanDownlink`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PlanReply {
-    /// The log has planned what the downlink shall carry.
+    /// The replicated state machine has chosen the contents of the downlink.
     #[n(0)]
     Planned {
         /// Encoded MAC requests for the downlink.
         #[n(0)]
         #[cbor(with = "crate::cbor_bytes")]
         requests: Bytes,
-        /// The queue item for the downlink, if an item was ready to be sent and fits into the
-        /// frame.
+        /// The queue item to send in the downlink. `None` if no item is ready, or if the item does
+        /// not fit into the frame.
         #[n(1)]
         item: Option<HandedOut>,
         /// Whether the device's downlink queue has more items.
@@ -417,13 +431,13 @@ pub enum PlanReply {
     Gone,
 }
 
-/// Reports the outcome of a downlink to the replicated log.
+/// Records the outcome of a downlink transmission in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RecordTxAck {
-    /// The device for which the downlink was meant.
+    /// The device to which the downlink was addressed.
     #[n(0)]
     pub dev_eui: DevEui,
-    /// Epoch of the device's session.
+    /// Identifies the device session that the downlink belongs to.
     #[n(1)]
     pub session_epoch: SessionEpoch,
     /// Frame counter of the downlink.
@@ -436,14 +450,14 @@ pub struct RecordTxAck {
     #[n(4)]
     #[cbor(with = "minicbor::bytes")]
     pub item_id: Option<[u8; 16]>,
-    /// `Ok` if a gateway accepted the downlink, otherwise the last gateway's refusal; `None` if
-    /// that gateway did not answer.
+    /// The transmission status: `Ok` if a gateway accepted the downlink, otherwise the error from
+    /// the final attempt. `None` if the gateway did not respond to the final attempt.
     #[n(5)]
     pub status: Option<TxStatus>,
     /// The gateway that sent the downlink; if none did, the last gateway that the node considered.
     #[n(6)]
     pub gateway: GatewayEui,
-    /// Identifies the downlink request to the gateway; 0 if the node asked no gateway.
+    /// ID of the transmit request that the node sent to the gateway; 0 if no request was sent.
     #[n(7)]
     pub downlink_id: u32,
     /// Frequency of the downlink in hertz.

@@ -8,8 +8,8 @@ use sha2::{Digest as _, Sha256};
 use crate::{Digest, SessionEpoch};
 
 impl Digest {
-    /// Computes the digest of a data frame from MType, FPort and the encrypted FRMPayload. The
-    /// digest leaves out FOpts, because a device can repeat a frame with different MAC answers.
+    /// Computes the digest of a data frame from MType, FPort and the encrypted FRMPayload. FOpts is
+    /// not hashed, because a retransmission of the same frame can carry different MAC answers.
     #[must_use]
     pub fn of(mtype: MType, f_port: Option<u8>, ciphertext: &[u8]) -> Self {
         let port = f_port.map_or([0, 0], |port| [1, port]);
@@ -22,29 +22,33 @@ impl Digest {
     }
 }
 
-/// The kind of an event, which is part of the event's identifier.
+/// The kind of an event. Events of different kinds get different identifiers, even if they have the
+/// same cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventKind {
     /// Event `up`, for an accepted uplink.
     Up,
     /// Event `join`, for an activation over the air.
     Join,
-    /// Event `status`, for a device status.
+    /// Event `status`, for a device's status report.
     Status,
     /// Event `ack`, for the outcome of a confirmed downlink.
     Ack,
     /// Event `txack`, for a downlink that a gateway has accepted.
     TxAck,
-    /// Event `log`, for a message about the device.
+    /// The `log` event, which carries a diagnostic message about the device.
     Log,
 }
 
-/// Distinguishes an event from all others of the same kind.
+/// Identifies the cause of an event, such as an uplink or a queued downlink. The `EventSource` is
+/// hashed into the event ID, so that the `up` events of two uplinks, for example, get different
+/// IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventSource {
     /// A data frame caused the event.
     Uplink {
-        /// Epoch of the session; after a counter reset, the new epoch.
+        /// Identifies the device's session. If the frame reveals that the device has reset its
+        /// frame counter, a new session begins, and `session_epoch` refers to the new session.
         session_epoch: SessionEpoch,
         /// Uplink counter of the data frame.
         f_cnt: u32,
@@ -53,34 +57,35 @@ pub enum EventSource {
     },
     /// A join-request caused the event.
     Join {
-        /// The join server that the join-request names.
+        /// The JoinEUI in the join-request, which identifies the join server.
         join_eui: JoinEui,
         /// DevNonce of the join-request.
         dev_nonce: DevNonce,
     },
     /// The event is about a downlink.
     Downlink {
-        /// Epoch of the device's session.
+        /// Identifies the device session that the downlink belongs to.
         session_epoch: SessionEpoch,
         /// Frame counter of the downlink.
         f_cnt_down: u32,
-        /// Identifies the downlink request to the gateway.
+        /// ID of the transmit request sent to the gateway.
         downlink_id: u32,
     },
     /// The event concerns one item of the device's downlink queue.
     QueueItem([u8; 16]),
-    /// The event has no frame, so its identifier depends only on device and time. `ordinal`
-    /// distinguishes events of the same log entry.
+    /// The event is not tied to any frame, so it is identified by its device and timestamp instead.
+    /// The `ordinal` field distinguishes events produced by the same Raft log entry.
     Moment {
-        /// Time of the replicated state at the event.
+        /// The time of the event, taken from the leader's timestamps in the Raft log.
         at: WallTime,
-        /// Distinguishes two events of the same log entry.
+        /// One Raft log entry can produce several events, and this sequence number distinguishes
+        /// them.
         ordinal: u32,
     },
 }
 
-/// Computes the event's `deduplicationId`, a UUID of version 8 (RFC 9562 §5.8). The UUID is made by
-/// SHA-256 from cluster, device, kind and source of the event.
+/// Computes the event's `deduplicationId`, a UUID of version 8 (RFC 9562 §5.8). The UUID is derived
+/// from a SHA-256 hash of the cluster ID, the DevEUI, the event kind and the event source.
 #[must_use]
 pub fn event_id(
     cluster_id: [u8; 16],

@@ -1,4 +1,4 @@
-//! Values that the tests of this crate share.
+//! Fixtures shared by this crate's tests.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -35,7 +35,8 @@ pub(crate) fn case_keys() -> SessionKeys {
     SessionKeys::v1_0(nwk, Some(app))
 }
 
-/// Packs keys in the form that the key vault returns, but does not encrypt them.
+/// Builds a fake `Sealed` value that holds the session keys in plaintext. In production, a `Sealed`
+/// value always holds encrypted keys.
 pub(crate) fn sealed(keys: &SessionKeys, nonce: [u8; 24]) -> Sealed {
     Sealed { key_id: 0, nonce, bytes: keys.to_bytes().into() }
 }
@@ -56,8 +57,8 @@ pub(crate) fn profile(region: &str) -> MacProfile {
     }
 }
 
-/// The session of the device in the test cases of `tests/data/cases`. The next uplink of the
-/// session has the counter value 8, and the next downlink has the counter value 5.
+/// Returns the device session that the test cases in `tests/data/cases` use. The session's next
+/// uplink frame counter is 8, and its next downlink frame counter is 5.
 pub(crate) fn session(profile: &MacProfile) -> DeviceSession {
     let activation = AbpActivation {
         dev_addr: DEV_ADDR,

@@ -1,8 +1,8 @@
 //! Encodes the keys of a session as one byte string, which is encrypted and decrypted as a whole.
 //!
-//! Up to LoRaWAN 1.0.4 the three network keys are the same, so the byte string contains that key
-//! once. The length of the byte string shows the LoRaWAN version, and whether the AppSKey is
-//! included.
+//! Up to LoRaWAN 1.0.4, the three network session keys are identical, so only one copy is encoded.
+//! The decoder infers the format from the length: 16 bytes for LoRaWAN 1.0.x or 48 for 1.1, plus 16
+//! if the AppSKey is included.
 
 use lorawan::{Key, SessionCiphers};
 
@@ -10,7 +10,8 @@ use crate::{MacVersion, SessionKeys};
 
 const KEY_LEN: usize = 16;
 
-/// The byte string does not have the length of encoded session keys.
+/// The error returned when session keys cannot be decoded because the byte string has the wrong
+/// length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{seen} bytes are not the keys of a session")]
 pub struct KeysLengthError {
@@ -32,7 +33,7 @@ impl SessionKeys {
 
     /// Encodes the keys as the byte string that is to be encrypted. The byte string begins with 16
     /// bytes of NwkSKey (1.0.x), or with 48 bytes of FNwkSIntKey, SNwkSIntKey and NwkSEncKey (1.1).
-    /// If the network server has the AppSKey, the byte string ends with its 16 bytes.
+    /// The 16-byte AppSKey comes last, if the network server has that key.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(4 * KEY_LEN);
@@ -80,8 +81,8 @@ impl SessionKeys {
         self.app_s.clone().unwrap_or(Key::from_bytes([0; KEY_LEN]))
     }
 
-    /// Prepares the session keys for frames of the LoRaWAN version `version`. Without an AppSKey,
-    /// the result must not be used to encrypt or decrypt application payloads.
+    /// Prepares the session keys for frames of the LoRaWAN version `version`. If the session has no
+    /// AppSKey, do not use the returned ciphers to encrypt or decrypt application payloads.
     #[must_use]
     pub fn ciphers(&self, version: MacVersion) -> SessionCiphers {
         let app_s_key = self.app_s_or_blank();

@@ -1,20 +1,22 @@
-//! Decides what a LoRaWAN network server does about frames: activation, deduplication, uplink,
-//! downlink. This crate supports LoRaWAN 1.0.x and class A. The types of this crate also have
-//! fields for LoRaWAN 1.1 (four keys, two downlink counters).
+//! The frame-handling logic of a LoRaWAN network server: device activation, deduplication, uplinks
+//! and downlinks. This crate supports LoRaWAN 1.0.x and class A. The crate's types also have the
+//! fields that LoRaWAN 1.1 needs (four keys, two downlink counters).
 //!
 //! The crate has three parts:
 //!
-//! * *Values*: [`DeviceSession`] and [`MacProfile`], which the replicated state contains, and the
-//!   proposals to the replicated log ([`AcceptUplink`], [`AcceptJoin`], [`PlanDownlink`],
-//!   [`RecordTxAck`]).
-//! * [`transition`]: pure functions that change a device's session when an entry of the log is
-//!   applied. The functions of [`transition`] check frame counters, grant downlink counter values,
-//!   and choose MAC commands and queue items.
-//! * [`Mac`]: the state machine that handles frames and makes proposals to the log. The state
-//!   machine verifies MICs, collects copies of frames, asks the log, builds downlinks and tries the
-//!   receive windows. The state machine reads the replicated state through [`Devices`], and stores
-//!   only the frames that it is working on. When a node stops, it loses the frames that the log has
-//!   not accepted yet. After a restart, a node skips some downlink counter values.
+//! * *Data types*: [`DeviceSession`] and [`MacProfile`] are stored in the replicated state.
+//!   [`AcceptUplink`], [`AcceptJoin`], [`PlanDownlink`] and [`RecordTxAck`] are the commands that
+//!   nodes propose to the Raft log.
+//! * [`transition`]: pure functions that update a device's session when a Raft log entry is
+//!   applied. These functions validate uplink frame counters and reserve ranges of downlink frame
+//!   counters for nodes. The same module also chooses the MAC commands and the queue item for each
+//!   downlink.
+//! * [`Mac`]: the state machine that processes frames and submits proposals to the Raft log. `Mac`
+//!   verifies MICs, deduplicates frames, and asks the cluster to commit each frame. `Mac` then
+//!   builds downlinks and tries to send them in the receive windows. `Mac` reads the replicated
+//!   state through [`Devices`], and keeps state of its own only for frames that are still being
+//!   processed. When a node shuts down or crashes, it loses the in-memory frames that the cluster
+//!   has not committed yet. After a restart, a node skips some downlink frame counters.
 
 pub mod cbor_bytes;
 mod cbor_flag;
@@ -53,6 +55,6 @@ pub use session::{
 };
 pub use version::ParseVersionError;
 
-/// Maximum number of receptions of one frame that an event contains. If more gateways heard the
-/// frame, the event contains the best receptions.
+/// Maximum number of gateway receptions that an event lists for one frame. If a frame has more than
+/// `RECEPTIONS_MAX` receptions, the event lists only the best.
 pub const RECEPTIONS_MAX: usize = 32;

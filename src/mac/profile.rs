@@ -1,5 +1,5 @@
-//! The part of a device profile that affects the handling of frames. The device registry in the
-//! crate `store` keeps the rest of the profile.
+//! The part of a device profile that affects the handling of frames. All other profile settings are
+//! defined by the device registry in the `store` crate.
 
 use minicbor::{Decode, Encode};
 
@@ -29,19 +29,20 @@ pub struct MacProfile {
     /// The RX2 frequency that devices shall use, in hertz; `None` for the region's default.
     #[n(6)]
     pub rx2_frequency_hz: Option<u32>,
-    /// The uplink channels that devices shall use on a fixed channel plan (`channels = "8-15+65"`);
-    /// `None` for all.
+    /// The uplink channels that devices shall use in a region with a fixed channel plan, for
+    /// example `channels = "8-15+65"`. `None` enables all channels.
     #[n(7)]
     pub channels: Option<ChannelSet>,
-    /// Frequencies in hertz of at most five extra channels for a dynamic channel plan. The limit of
-    /// five is the size of a CFList.
+    /// Frequencies of the extra channels in a dynamic channel plan, in hertz. The list has at most
+    /// five entries. The CFList of a join-accept has room for only five frequencies.
     #[n(8)]
     pub extra_channels_hz: Vec<u32>,
     /// Number of DevStatusReq commands per day; 0 for none.
     #[n(9)]
     pub status_requests_per_day: u32,
-    /// Seconds after which an unacknowledged confirmed downlink counts as lost. A timeout of 0
-    /// means that the next uplink must contain the acknowledgement.
+    /// Seconds after which an unacknowledged confirmed downlink counts as lost. The timeout is
+    /// checked whenever the device sends an uplink. With a timeout of 0, the device must
+    /// acknowledge the downlink in its very next uplink.
     #[n(10)]
     pub confirmed_timeout_s: u32,
 }

@@ -1,16 +1,18 @@
-//! Encrypted keys, in the form in which the log, the state, snapshots and backups contain them.
+//! Encrypted keys, as they are stored in the Raft log, the replicated state, snapshots and backups.
 
 use minicbor::{Decode, Encode};
 
-/// A secret that is encrypted and authenticated with XChaCha20-Poly1305. Only the vault in the
-/// crate `node` can decrypt the secret, because this crate and `store` have no data keys.
+/// A secret that is encrypted and authenticated with XChaCha20-Poly1305. Neither this crate nor
+/// `store` can decrypt the secret. Decryption requires a data key, and only the `node` crate has
+/// access to the data keys.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Sealed {
     /// Identifies the data key that encrypted the secret.
     #[n(0)]
     pub key_id: u32,
-    /// Random nonce of the encryption, drawn by the proposing node. No nonce is used twice with the
-    /// same data key.
+    /// The random nonce that was used to encrypt the secret. A node generates the nonce before it
+    /// submits the secret to the Raft log. A nonce is never used twice with the same encryption
+    /// key.
     #[n(1)]
     #[cbor(with = "minicbor::bytes")]
     pub nonce: [u8; 24],

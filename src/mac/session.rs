@@ -1,7 +1,7 @@
-//! One activation of one device, as the replicated state keeps it.
+//! A device session: the replicated state of one activation of one device.
 //!
-//! A session contains only data. The functions of [`crate::transition`] change a session when an
-//! entry of the log is applied.
+//! This module defines only the data types. The functions in [`crate::transition`] update a session
+//! when a Raft log entry is applied.
 
 use std::collections::BTreeMap;
 
@@ -35,21 +35,22 @@ pub enum MacVersion {
     V1_1_0,
 }
 
-/// Counts the activations and the ABP counter resets of one device. The epoch of a device's session
-/// never decreases.
+/// A sequence number that distinguishes the successive sessions of one device. The number increases
+/// with each activation, and each time an ABP device resets its frame counter. It never decreases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct SessionEpoch(#[n(0)] pub u32);
 
-/// The Raft id of a node. The founders have the ids 1, 2 and so on. The id of each later member is
-/// 1,000 plus the index of the log entry that admitted the member.
+/// The Raft id of a node. The founding members of the cluster have the ids 1, 2 and so on. A node
+/// that joins an existing cluster is admitted by a Raft log entry, and its id is 1,000 plus the
+/// index of that entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct NodeId(#[n(0)] pub u64);
 
 /// Short hash that distinguishes frames with the same counter. The digest is the first 16 bytes of
 /// SHA-256 over MType, FPort and ciphertext. The digest leaves out the MIC, because in LoRaWAN 1.1
-/// it differs between transmissions of one frame.
+/// the MIC differs between transmissions of the same frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Digest(
@@ -67,76 +68,89 @@ pub struct SessionKeys {
     pub s_nwk_s_int: Key,
     /// NwkSKey in LoRaWAN 1.0.x, NwkSEncKey in 1.1.
     pub nwk_s_enc: Key,
-    /// AppSKey; `None` if only a join server has it.
+    /// AppSKey; `None` if only a join server knows the key.
     pub app_s: Option<Key>,
 }
 
-/// A range of downlink counter values that one node can use without asking the log again.
+/// A range of downlink frame counters that is reserved for one node. A node can send downlinks with
+/// its reserved counters without consulting the cluster again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Grant {
-    /// The node that is allowed to use the downlink counter values.
+    /// The node that is allowed to use the reserved downlink frame counters.
     #[n(0)]
     pub home: NodeId,
-    /// Epoch of the range, which rises with each new range. Extending a range does not change its
-    /// epoch.
+    /// Sequence number of this reserved range. Each new range has a higher sequence number than all
+    /// earlier ranges. `home_epoch` stays the same when the cluster extends an existing range.
     #[n(1)]
     pub home_epoch: u32,
-    /// The node's first unused counter value when it made its last proposal.
+    /// Inclusive lower bound of the reserved range. The cluster raises `lo` whenever the node
+    /// reports that it has used more frame counters.
     #[n(2)]
     pub lo: u32,
-    /// First counter value after the range. The newest range ends directly below
-    /// [`DownlinkCounter::next`].
+    /// Exclusive upper bound of the reserved range. For the newest `Grant` of a session, `hi`
+    /// always equals [`DownlinkCounter::next`].
     #[n(3)]
     pub hi: u32,
 }
 
 /// A downlink frame counter that belongs to one set of session keys. The counter is never reset
-/// while the keys are in use. The downlink counter continues when an ABP device restarts its uplink
-/// counter.
+/// while the keys are in use. Even if an ABP device resets its uplink counter, the downlink counter
+/// keeps counting up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct DownlinkCounter {
-    /// The first downlink counter value that the log has never granted.
+    /// The first downlink frame counter that has never been reserved for any node.
     #[n(0)]
     pub next: u32,
-    /// The newest granted range of downlink counter values; `None` if no granted range is valid.
+    /// The most recently reserved range of downlink frame counters. `None` before the first
+    /// reservation, or if the cluster has cancelled the reservation, for example because the node
+    /// restarted.
     #[n(1)]
     pub grant: Option<Grant>,
-    /// Epoch of the last granted range, even if that range is no longer valid.
+    /// The sequence number of the most recently reserved range of downlink frame counters. The
+    /// sequence number is kept even when `grant` is reset to `None`.
     #[n(2)]
     pub home_epoch: u32,
-    /// Highest downlink counter value that a gateway has reported as sent, plus one. The API shows
-    /// this value as `nFCntDown` or `aFCntDown`.
+    /// Tracks the downlinks that gateways have confirmed sending. The value is the highest
+    /// confirmed frame counter plus one. The API shows this value as `nFCntDown` or `aFCntDown`.
     #[n(3)]
     pub reported: u32,
-    /// Number of downlink counter values that were skipped since the device's last known reception;
-    /// `None` if no value was skipped. Only the functions of [`crate::transition`] change the
-    /// number of skipped downlink counter values.
+    /// How many downlink frame counters have been skipped; `None` if none. A skipped frame counter
+    /// is included only if it is higher than the frame counter of the last delivered downlink. A
+    /// downlink is assumed delivered if a gateway reports sending it or the device acknowledges it.
+    /// Only the functions in [`crate::transition`] change this count.
     #[n(4)]
     pub skipped: Option<u32>,
 }
 
-/// Statistics about a device's recent uplinks. The log uses the statistics to decide how many
-/// downlink counter values it grants, and to which node.
+/// Statistics about a device's recent uplinks. The cluster reserves downlink frame counters for
+/// nodes in advance. The cluster uses these statistics to decide how many frame counters to
+/// reserve, and for which node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Traffic {
-    /// The hour in which `confirmed` counts uplinks, in hours since the Unix epoch.
+    /// The time at which the latest uplink was accepted, in whole hours since the Unix epoch.
     #[n(0)]
     pub hour: u32,
-    /// Number of confirmed uplinks in `hour`.
+    /// Number of confirmed uplinks during the clock hour given by `hour`.
     #[n(1)]
     pub confirmed: u16,
-    /// Number of confirmed uplinks in the hour before `hour`.
+    /// Number of confirmed uplinks during the previous clock hour (`hour - 1`).
     #[n(2)]
     pub confirmed_before: u16,
-    /// Number of consecutive accepted uplinks that no gateway of the device's home node heard.
+    /// How many uplinks in a row were missed by the gateways of the device's home node. These
+    /// uplinks arrived only through other nodes.
     #[n(3)]
     pub away: u8,
-    /// Whether too many downlink counter values were skipped. If too many values were skipped, the
-    /// log grants new counter values one by one, and a `log` event informs the application.
+    /// True if too many downlink frame counters have been skipped. A device can reject a downlink
+    /// whose counter jumps too far ahead. While this flag is set, the cluster reserves only one
+    /// downlink frame counter at a time, so that fewer are wasted. The application receives a
+    /// warning as a `log` event.
     #[n(4)]
     pub scarce: bool,
-    /// Whether the node that hears the device gets downlink counter values at the first uplink, and
-    /// a long range of them. The log sets this flag from feature level 7 on.
+    /// Changes how the cluster reserves downlink frame counters for the device. If this flag is
+    /// set, a session's first range of downlink frame counters goes to a node whose own gateways
+    /// heard the device. The cluster also reserves the maximum number of counters if the device
+    /// sends confirmed uplinks. The flag is set only if the cluster runs at feature level 7 or
+    /// higher.
     #[n(5)]
     #[cbor(with = "crate::cbor_flag", has_nil)]
     pub generous: bool,
@@ -151,27 +165,30 @@ pub struct UplinkCounter {
     /// Digest of the last accepted uplink; `None` if it is unknown, as in an imported session.
     #[n(1)]
     pub digest: Option<Digest>,
-    /// Wall time at which the log accepted the last uplink.
+    /// Wall-clock time at which the cluster accepted the last uplink.
     #[n(2)]
     pub at: Option<WallTime>,
-    /// Time at which the log accepted the last uplink, in leader ticks. Leader ticks are
-    /// microseconds on the leaders' monotonic clocks. The value is `None` if the log accepted the
-    /// uplink below feature level 3.
+    /// Monotonic timestamp of the last accepted uplink, in microseconds. The timestamp comes from a
+    /// clock that all nodes share through the Raft log. The current Raft leader keeps the shared
+    /// clock running, using its own monotonic clock to measure elapsed time. `None` if no timestamp
+    /// was recorded. The cluster records this timestamp only at feature level 3 or higher.
     #[n(3)]
     pub ticks: Option<u64>,
 }
 
-/// Uplink counter values that the log has passed over. A frame with such a value can still wait at
-/// a node that was cut off.
+/// A range of uplink frame counters that were skipped because the cluster accepted a frame with a
+/// higher counter. The missing uplinks might still arrive, because a node can buffer uplinks during
+/// a network partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Gap {
-    /// The first counter value of the gap.
+    /// The first uplink frame counter that was skipped.
     #[n(0)]
     pub from: u32,
-    /// The first counter value after the gap. The log has accepted the frame with this value.
+    /// The first uplink frame counter after the gap. The cluster has accepted the uplink with this
+    /// frame counter.
     #[n(1)]
     pub to: u32,
-    /// Index of the log entry that has passed over these values.
+    /// Index of the Raft log entry that recorded this gap.
     #[n(2)]
     pub since: u64,
 }
@@ -198,7 +215,7 @@ pub struct ChannelSet {
     pub words: [u64; 2],
 }
 
-/// A MAC request that waits for the device's answer.
+/// A MAC request that the device has not answered yet.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PendingRequest {
     /// Identifier (CID) of the MAC command.
@@ -209,21 +226,22 @@ pub struct PendingRequest {
     #[n(1)]
     #[cbor(with = "minicbor::bytes")]
     pub bytes: Vec<u8>,
-    /// Number of downlinks in which the log has planned to send the request.
+    /// Number of times that the cluster has put this MAC request into a downlink.
     #[n(2)]
     pub tries: u8,
 }
 
-/// Everything that the replicated log knows about one activation of a device.
+/// The replicated state of one activation of a device.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeviceSession {
-    /// Epoch of the session, which identifies this activation of the device.
+    /// Sequence number of the session, which identifies this activation of the device.
     #[n(0)]
     pub epoch: SessionEpoch,
     /// The device's address.
     #[n(1)]
     pub dev_addr: DevAddr,
-    /// LoRaWAN version of the session. A LoRaWAN 1.1 device can have a session of version 1.0.
+    /// LoRaWAN version of the session. The session's version can be lower than the device's,
+    /// because a LoRaWAN 1.1 device can fall back to LoRaWAN 1.0.
     #[n(2)]
     pub mac_version: MacVersion,
     /// The session's encrypted keys ([`SessionKeys`]).
@@ -268,11 +286,11 @@ pub struct DeviceSession {
     /// Whether the last uplink had its ADR bit set.
     #[n(16)]
     pub adr: bool,
-    /// MAC requests that wait for the device's answer, at most one for each CID.
+    /// MAC requests that the device has not answered yet, at most one for each CID.
     #[n(17)]
     pub pending: Vec<PendingRequest>,
-    /// How often the device has rejected each MAC request, by the request's CID. After some
-    /// rejections, the network server no longer sends the MAC request.
+    /// How often the device has rejected each MAC request, by the request's CID. The network server
+    /// stops sending a MAC request after the device has rejected it twice.
     #[n(18)]
     pub rejected: BTreeMap<u8, u8>,
     /// Wall time at which the network server last sent a DevStatusReq.
@@ -285,12 +303,13 @@ pub struct DeviceSession {
     /// Statistics about recent uplinks; `None` before the first uplink.
     #[n(21)]
     pub traffic: Option<Traffic>,
-    /// FCntUp (32 bits) of the last uplink that was answered with a queue item. The answer to an
-    /// uplink carries at most one queue item, even if a second node takes over the answer.
+    /// Identifies the last uplink that was answered with a queued downlink. The value is the
+    /// uplink's 32-bit FCntUp. If two nodes respond to the same uplink, this field prevents the
+    /// second node from also taking a downlink from the queue.
     #[n(22)]
     pub item_for: Option<u32>,
-    /// The gaps below the last accepted uplink, oldest first; `None` if there are none. See
-    /// [`crate::transition::note_gap`].
+    /// The gaps in the sequence of accepted uplink frame counters, oldest first. `None` if there
+    /// are no gaps. See [`crate::transition::note_gap`].
     #[n(23)]
     pub gaps: Option<Vec<Gap>>,
 }

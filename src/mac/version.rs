@@ -1,11 +1,11 @@
-//! LoRaWAN versions: their names, and the rules in which they differ.
+//! The names of the LoRaWAN versions, and the differences between the versions.
 
 use core::fmt;
 use core::str::FromStr;
 
 use crate::MacVersion;
 
-/// The text is not the name of a LoRaWAN version.
+/// The error returned when a string is not the name of a LoRaWAN version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a LoRaWAN version: 1.0.0, 1.0.1, 1.0.2, 1.0.3, 1.0.4 or 1.1.0")]
 pub struct ParseVersionError(pub String);
@@ -15,7 +15,7 @@ impl MacVersion {
     pub const ALL: [Self; 6] =
         [Self::V1_0_0, Self::V1_0_1, Self::V1_0_2, Self::V1_0_3, Self::V1_0_4, Self::V1_1_0];
 
-    /// The version as people write it, such as `1.0.2`.
+    /// Returns the version in dotted notation, such as `1.0.2`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -28,7 +28,7 @@ impl MacVersion {
         }
     }
 
-    /// The version as the API names it, such as `LORAWAN_1_0_2`.
+    /// Returns the version's name in the API, such as `LORAWAN_1_0_2`.
     #[must_use]
     pub const fn api_name(self) -> &'static str {
         match self {
@@ -41,21 +41,22 @@ impl MacVersion {
         }
     }
 
-    /// Returns whether frames use the formulas of 1.1: four keys, two downlink counters.
+    /// Returns whether frames follow the LoRaWAN 1.1 security scheme, with four keys and two
+    /// downlink counters.
     #[must_use]
     pub const fn is_1_1(self) -> bool {
         matches!(self, Self::V1_1_0)
     }
 
-    /// Largest allowed step of the uplink counter (MAX_FCNT_GAP); `None` from LoRaWAN 1.0.4 on,
-    /// which has no limit.
+    /// Largest allowed jump of the uplink frame counter (MAX_FCNT_GAP); `None` for LoRaWAN 1.0.4
+    /// and later, which have no limit.
     #[must_use]
     pub fn f_cnt_gap_max(self) -> Option<u32> {
         (self < Self::V1_0_4).then_some(lorawan::MAX_FCNT_GAP)
     }
 
-    /// Returns whether each DevNonce must be above the last one (LoRaWAN 1.0.4 and 1.1). Below
-    /// LoRaWAN 1.0.4, a DevNonce must only differ from the earlier ones.
+    /// Returns whether each DevNonce must be above the last one (LoRaWAN 1.0.4 and 1.1). Before
+    /// LoRaWAN 1.0.4, any DevNonce that has not been used before is valid.
     #[must_use]
     pub fn dev_nonce_rises(self) -> bool {
         self >= Self::V1_0_4
@@ -83,7 +84,8 @@ impl fmt::Display for MacVersion {
 impl FromStr for MacVersion {
     type Err = ParseVersionError;
 
-    /// Reads a LoRaWAN version in the notation of people or of the API, and `1.1` for `1.1.0`.
+    /// Parses a LoRaWAN version in dotted notation (`1.0.2`) or as an API name (`LORAWAN_1_0_2`).
+    /// The short form `1.1` is accepted for `1.1.0`.
     fn from_str(text: &str) -> Result<Self, ParseVersionError> {
         let text = text.trim();
         let named = Self::ALL
@@ -96,7 +98,7 @@ impl FromStr for MacVersion {
     }
 }
 
-/// Maximum number of characters of an invalid text that the error message repeats.
+/// Maximum number of characters of invalid input that the error message quotes.
 const ECHO_CHARS_MAX: usize = 32;
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
-//! Subscriptions and messages of the MQTT broker, in the form that log commands contain. Only
-//! persistent sessions, shared subscriptions, wills and retained messages are replicated.
-//! Everything else exists only on the node to which the client is connected.
+//! MQTT subscriptions and messages, as they are stored in Raft log commands. Only persistent
+//! sessions, shared subscriptions, wills and retained messages are replicated. Non-persistent
+//! sessions and other unreplicated MQTT state exist only on the client's node.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -16,15 +16,16 @@ pub struct MqttSubscription {
     /// The highest QoS that the client wants, 0..=2.
     #[n(1)]
     pub qos: u8,
-    /// MQTT 5 No Local: whether to leave out messages that the client itself has published.
+    /// MQTT 5 No Local: if `true`, the client does not receive its own messages through this
+    /// subscription.
     #[n(2)]
     pub no_local: bool,
     /// MQTT 5 Retain As Published: whether delivered messages keep the retain flag that their
     /// publisher set.
     #[n(3)]
     pub retain_as_published: bool,
-    /// MQTT 5 Retain Handling: the broker sends retained messages at each subscription (0), only at
-    /// a new subscription (1), or never (2).
+    /// MQTT 5 Retain Handling: the broker sends retained messages on every subscribe (0), only if
+    /// the subscription is new (1), or never (2).
     #[n(4)]
     pub retain_handling: u8,
     /// MQTT 5: the subscription identifier.
@@ -32,7 +33,7 @@ pub struct MqttSubscription {
     pub identifier: Option<u32>,
 }
 
-/// A message that a client has published, or a will that the node publishes for a client.
+/// A message published by a client, or a will message published by the node on a client's behalf.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MqttMessage {
     /// Topic name.
@@ -71,26 +72,30 @@ pub struct MqttMessage {
     /// MQTT 5: whether the payload is UTF-8 text.
     #[n(10)]
     pub is_utf8: bool,
-    /// Identifier of the client that published the message. Subscriptions of this client with
-    /// `no_local` do not match the message.
+    /// Identifier of the client that published the message. If the publisher has a subscription
+    /// with `no_local` set, that subscription does not match the message.
     #[n(11)]
     pub publisher: String,
-    /// The fencing number of the publisher's connection. The log refuses the message if a newer
-    /// connection owns the publisher's session. After a refusal, the publisher sends the message
-    /// again over its newer connection. If `fence` is `None`, the log does not check which
-    /// connection owns the session.
+    /// The fencing token that identifies which of the client's connections published the message.
+    /// Each new connection is assigned a higher fencing token than earlier connections. The state
+    /// machine rejects the message if a newer connection has taken over the publisher's session.
+    /// The MQTT client, which has reconnected by then, sends the rejected message again. If this
+    /// field is `None`, the state machine skips the fencing check.
     #[n(12)]
     pub fence: Option<u64>,
 }
 
-/// Identifies an MQTT connection in the cluster. Of two connections of one client, the one with the
-/// higher stamp counts as the newer one.
+/// Identifies an MQTT connection across the cluster by the time at which it was accepted and the
+/// node that accepted it. If a client has two connections, the connection with the higher `Stamp`
+/// is considered newer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Stamp {
-    /// Wall time in microseconds, raised above all stamps that the node has seen.
+    /// The wall-clock time at which the connection was accepted, in microseconds. A node must give
+    /// each new connection a higher timestamp than any that the node has seen before. The timestamp
+    /// can therefore be ahead of the node's clock.
     #[n(0)]
     pub count: u64,
-    /// The node that has accepted the connection.
+    /// The node that accepted the connection.
     #[n(1)]
     pub node: NodeId,
 }
@@ -98,7 +103,8 @@ pub struct Stamp {
 /// The will of an MQTT client.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MqttWill {
-    /// The message. Its publisher is the session name of the client.
+    /// The will message. The message's `publisher` field holds the client's session name,
+    /// `ACCOUNT/CLIENT`.
     #[n(0)]
     pub message: MqttMessage,
     /// The client's account.
@@ -107,21 +113,22 @@ pub struct MqttWill {
     /// The connection to which the will belongs.
     #[n(2)]
     pub stamp: Stamp,
-    /// Number of starts of the client's node when the client connected.
+    /// The boot counter of the client's node, recorded when the client connected.
     #[n(3)]
     pub boot: u64,
-    /// Seconds from the end of the connection until the will is published.
+    /// The delay between the end of the connection and the publication of the will, in seconds.
     #[n(4)]
     pub delay_s: u32,
-    /// Seconds from the publication until the message expires.
+    /// The lifetime of the will message after it is published, in seconds.
     #[n(5)]
     pub expiry_s: Option<u32>,
 }
 
 impl MqttWill {
-    /// Whether the will must be published when its client connects again (MQTT 5.0 §3.1.3.2.2).
+    /// Returns whether the old connection's will must still be published even though the client has
+    /// reconnected (MQTT 5.0 §3.1.3.2.2).
     ///
-    /// * `resumes`: whether the new connection continues the session.
+    /// * `resumes`: whether the new connection resumes the client's existing session.
     pub const fn is_due_at_reconnect(&self, resumes: bool) -> bool {
         !resumes || self.delay_s == 0
     }

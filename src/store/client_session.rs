@@ -1,6 +1,6 @@
-//! Persistent MQTT sessions in the replicated state. An entry in a session's queue points to a row
-//! of the event log or to a client's message. A message is stored once, even if several sessions
-//! wait for it.
+//! Persistent MQTT sessions in the replicated state. Each entry in a session's queue refers either
+//! to an event in the event log or to a message that a client published. A message is stored only
+//! once, even if it is queued for several sessions.
 
 use std::collections::BTreeMap;
 
@@ -11,19 +11,20 @@ use minicbor::{Decode, Encode};
 
 use crate::{MqttMessage, MqttSubscription};
 
-/// What an entry in a session's queue points to.
+/// A reference from a session's queue entry to the event or message to deliver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Pointer {
     /// A row of the event log, identified by its sequence number.
     #[n(0)]
     Event(#[n(0)] u64),
-    /// A stored message, identified by its number ([`crate::State::message`]).
+    /// A message that an MQTT client published, identified by its message number
+    /// ([`crate::State::message`]).
     #[n(1)]
     Message(#[n(0)] u64),
 }
 
-/// MQTT 5 properties of a message that the broker delivers to a client. The flags and identifiers
-/// depend on the client's matching subscriptions.
+/// MQTT 5 properties of a message that the broker delivers to a client. These properties depend on
+/// which of the client's subscriptions match the message.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Marks {
     /// The retain flag of the delivered message.
@@ -40,14 +41,16 @@ pub struct Marks {
 /// One entry in the queue of a persistent session.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Queued {
-    /// Points to the event or message that waits for the client.
+    /// Points to the event or message to deliver to the client.
     #[n(0)]
     pub pointer: Pointer,
-    /// The QoS of the delivery, the lower of the message's QoS and the subscription's QoS. Only
-    /// entries for shared subscriptions can have QoS 0.
+    /// The delivery QoS, which is the lower of the message's QoS and the subscription's QoS. QoS 0
+    /// messages are not normally queued; the exception is a message that matches a shared
+    /// subscription.
     #[n(1)]
     pub qos: u8,
-    /// MQTT 5 properties; `None` if there is neither a retain flag nor a subscription identifier.
+    /// The MQTT 5 properties to deliver the message with, or `None` if they all have their default
+    /// values.
     #[n(2)]
     pub marks: Option<Box<Marks>>,
 }
@@ -55,32 +58,36 @@ pub struct Queued {
 /// An MQTT session that can outlive its connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientSession {
-    /// Client identifier, unique over all accounts.
+    /// Client identifier, unique across all accounts.
     pub client_id: String,
     /// MQTT account with which the client logged in.
     pub account: String,
-    /// The fencing number of the session's newest connection.
+    /// The fencing token of the session's newest connection. Each new connection is assigned a
+    /// higher fencing token than earlier connections.
     pub fence: u64,
     /// The node to which the client is connected; `None` if it is not connected.
     pub node: Option<NodeId>,
     /// Session expiry interval in seconds; `u32::MAX` means that the session never ends.
     pub expiry_s: u32,
-    /// When the session ends, in leader ticks (microseconds). `None` while the client is connected,
-    /// or if the session never expires.
+    /// The session's expiry time, in microseconds. The time is measured with a replicated counter
+    /// that follows the Raft leader's monotonic clock. `None` if the session never expires. A
+    /// connected client's session normally has no expiry time. However, if the client's node is
+    /// unreachable for too long, the cluster starts the session's expiry timer. That timer runs for
+    /// at least a week.
     pub ends_at_ticks: Option<u64>,
     /// The subscriptions of the session. The map key is the topic filter.
     pub subscriptions: BTreeMap<String, MqttSubscription>,
     /// The queue of events and messages for the client. The map key is the queue sequence number.
     pub queue: OrdMap<u64, Queued>,
-    /// The sequence number of the next queue entry. No queue sequence number is used twice within
-    /// one session.
+    /// The sequence number of the next queue entry. A session never reuses a queue sequence number.
     pub next: u64,
-    /// How many queue entries were dropped, because the queue was full or their event rows were
-    /// deleted.
+    /// Number of entries that were dropped from the queue, either because the queue was full or
+    /// because they referred to deleted events.
     pub dropped: u64,
     /// When the session was created.
     pub created_at: WallTime,
-    /// For each shared subscription: the number of the group's last message for this session.
+    /// Used to distribute the messages of a shared subscription round-robin. For each shared
+    /// subscription, the map holds the sequence number of the last message given to this session.
     pub turns: BTreeMap<String, u64>,
 }
 
@@ -91,12 +98,12 @@ impl ClientSession {
     }
 }
 
-/// Whether the text of a valid subscription names a group.
+/// Whether a valid subscription filter denotes a shared subscription.
 pub fn is_shared(subscription: &str) -> bool {
     subscription.starts_with("$share/")
 }
 
-/// A message that waits in the queues of persistent sessions.
+/// A message that is queued for one or more persistent sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredMessage {
     /// The stored message.
@@ -105,7 +112,8 @@ pub struct StoredMessage {
     /// How many queue entries point to the message.
     #[n(1)]
     pub places: u32,
-    /// When the message was published, in state time.
+    /// The time at which the message was published, according to the cluster's replicated wall
+    /// clock.
     #[n(2)]
     pub at: WallTime,
 }
@@ -116,13 +124,15 @@ pub struct Retained {
     /// The retained message.
     #[n(0)]
     pub message: MqttMessage,
-    /// When the message was published, in state time.
+    /// The time at which the message was published, according to the cluster's replicated wall
+    /// clock.
     #[n(1)]
     pub at: WallTime,
 }
 
 impl MqttMessage {
-    /// The size in bytes that counts towards the limits on waiting and retained messages.
+    /// Returns the message's size in bytes, including a fixed overhead. This size counts towards
+    /// the limits on queued and retained messages.
     pub(crate) fn weight(&self) -> u64 {
         let text = |value: &Option<String>| value.as_ref().map_or(0, String::len);
         let properties: usize = self.user_properties.iter().map(|(k, v)| k.len() + v.len()).sum();
@@ -138,8 +148,8 @@ impl MqttMessage {
     }
 }
 
-/// A persistent session, as a snapshot contains it. The session's queue is encoded as a list of
-/// pairs of sequence number and entry.
+/// The snapshot format of a persistent session. The session's queue is encoded as a list of
+/// `(sequence number, entry)` pairs.
 #[derive(Encode, Decode)]
 pub(crate) struct SessionRecord {
     #[n(0)]

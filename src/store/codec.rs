@@ -1,10 +1,11 @@
-//! Encodes log entries and event rows. An encoding starts with one byte for the version, and
-//! continues in CBOR with numbered fields.
+//! Encodes Raft log entries and the rows of the event log. Each encoding consists of a version byte
+//! followed by CBOR with numbered fields.
 //!
-//! The decoder is strict: it refuses bytes if this version of Tern would encode the same value in
-//! other bytes. A node that cannot read an entry of the log stops with "upgrade this node". A node
-//! never skips a log entry that it cannot read. A new field must therefore be an `Option` that
-//! writes no bytes for `None`.
+//! The decoder is strict: it re-encodes each decoded value, and rejects the input unless the result
+//! is byte-for-byte identical. If a node cannot decode a Raft log entry, it exits with the message
+//! "upgrade this node" rather than skipping the entry. Any new field must be an `Option` that is
+//! omitted from the encoding when it is `None`. If a new field were always encoded, old entries
+//! would gain bytes when re-encoded and would fail the byte-for-byte check.
 
 use core::convert::Infallible;
 
@@ -16,7 +17,7 @@ use crate::{Entry, EventRow, Proposal};
 /// The version of all encodings in this module.
 pub(crate) const VERSION: u8 = 1;
 
-/// Why bytes cannot be decoded.
+/// The error for bytes that cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// The input is empty.
@@ -99,7 +100,7 @@ fn read_versioned<T: Encode<()> + for<'b> Decode<'b, ()>>(bytes: &[u8]) -> Resul
     }
 }
 
-/// Encodes an entry for the log.
+/// Encodes a Raft log entry.
 ///
 /// * Errors: [`CodecError::TooLong`]. An entry that is too long must not be proposed.
 pub fn encode_entry(entry: &Entry) -> Result<Vec<u8>, CodecError> {
@@ -129,7 +130,7 @@ impl minicbor::encode::Write for &mut Count {
     }
 }
 
-/// Decodes an entry of the log.
+/// Decodes a Raft log entry.
 ///
 /// * Errors: [`CodecError`]. After an error the node must stop, because it cannot skip a log entry.
 pub fn decode_entry(bytes: &[u8]) -> Result<Entry, CodecError> {

@@ -1,6 +1,6 @@
-//! The commands that the log decides. A command contains everything that is needed to apply it. The
-//! leader adds the time when it appends the command to the log. The node that proposes a command
-//! draws its random values and encrypts its keys.
+//! The commands that are replicated through the Raft log. A command contains everything that is
+//! needed to apply it. The leader adds a timestamp when it appends the command to the log. Before
+//! submitting a command, the proposing node generates any random values and encrypts any keys.
 
 use clock::WallTime;
 use lorawan::{DevEui, GatewayEui};
@@ -19,15 +19,16 @@ use crate::{
     Nameplate, Stamp,
 };
 
-/// One log entry: the proposals that the leader appended together.
+/// One Raft log entry, which holds a batch of proposals that the leader appended together.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Entry {
-    /// The leader's wall-clock time when it appended the entry. If the leader's clock was set back,
-    /// the state time does not change.
+    /// The leader's wall-clock time when it appended the entry. Applying the entry moves the
+    /// cluster's replicated wall clock forward to this timestamp. An earlier timestamp leaves the
+    /// clock unchanged.
     #[n(0)]
     pub wall: WallTime,
-    /// Microseconds since the previous entry, on the leader's monotonic clock. If this time is
-    /// above a limit, the state uses the limit.
+    /// The time since the previous Raft log entry, in microseconds. The leader measures this time
+    /// with its monotonic clock. The state machine caps this value at a fixed maximum.
     #[n(1)]
     pub elapsed_micros: u64,
     /// The proposals, in the order in which they are applied.
@@ -46,17 +47,18 @@ pub struct Proposal {
     pub command: Command,
 }
 
-/// A change to the replicated state that a node proposes to the log. The CBOR numbers of removed
-/// commands are never used again.
+/// A change to the replicated state, proposed by a node and committed through the Raft log. The
+/// CBOR variant numbers of removed commands are never reused.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Command {
     /// Create the cluster. This command is in the first entry of the log.
     #[n(0)]
     Found {
-        /// The cluster's identifier, which the founder draws at random.
+        /// The cluster's identifier, generated at random by the founding node.
         #[n(0)]
         cluster_id: Id,
-        /// The cluster's name. The name is also the salt of the key for the links between nodes.
+        /// The cluster's name. The cluster name is also used as the salt when deriving the key for
+        /// node-to-node links.
         #[n(1)]
         cluster_name: String,
         /// The node that founds the cluster.
@@ -68,30 +70,31 @@ pub enum Command {
         /// The first tenant.
         #[n(4)]
         tenant: Tenant,
-        /// All founding nodes, each with its raft id. The list can be empty if a single node has
-        /// founded the cluster.
+        /// All founding nodes, each with its Raft ID. If a single node founds the cluster, this
+        /// field can be empty, because the `node` field already names the founder.
         #[n(5)]
         #[cbor(default)]
         founders: Vec<(NodeId, Nameplate)>,
-        /// The highest feature level that all founders know. `None` means
-        /// [`crate::limits::RELEASED_LEVEL`].
+        /// The highest feature level (version of the log format and rules) that every founding node
+        /// supports. `None` means [`crate::limits::RELEASED_LEVEL`].
         #[n(6)]
         feature_level: Option<u32>,
     },
-    /// A node has started and reached a majority of the cluster. The node loses the downlink
-    /// counter values that the log had granted to it before this start.
+    /// Record that a node has booted and can reach a majority of the cluster. Any downlink frame
+    /// counters that the node reserved before it rebooted are invalidated.
     #[n(1)]
     Boot {
-        /// The node that has started.
+        /// The node that has booted.
         #[n(0)]
         node: NodeId,
-        /// How often the node has started, including this start.
+        /// The node's boot counter: how many times the node has booted, including this time.
         #[n(1)]
         boot: u64,
-        /// The highest feature level that the node's version of Tern knows.
+        /// The highest feature level that the node's version of Tern supports.
         #[n(2)]
         feature_level: u32,
-        /// The node's key, name and address. Name and address can change between two starts.
+        /// The node's key, name and address. A node's name and address can change from one boot to
+        /// the next.
         #[n(3)]
         plate: Option<Nameplate>,
     },
@@ -101,7 +104,7 @@ pub enum Command {
     /// Accept a join-request whose MIC is valid.
     #[n(3)]
     AcceptJoin(#[n(0)] Box<AcceptJoin>),
-    /// Choose the queue item and the MAC requests for a downlink.
+    /// Choose which queue item and which MAC commands to send in a downlink.
     #[n(4)]
     PlanDownlink(#[n(0)] PlanDownlink),
     /// Record whether a gateway has sent a downlink.
@@ -172,14 +175,14 @@ pub enum Command {
     /// Delete a device.
     #[n(21)]
     DeleteDevice(#[n(0)] DevEui),
-    /// Set a device's root keys. The device keeps its used DevNonces and its JoinNonce.
+    /// Set a device's root keys. The device's used DevNonces and its JoinNonce are preserved.
     #[n(22)]
     SetDeviceKeys {
         /// The device that gets the keys.
         #[n(0)]
         dev_eui: DevEui,
-        /// `true` if the device must already have keys, `false` if it must have none, `None` to
-        /// accept both cases.
+        /// `true` if the device must already have keys, `false` if it must not have any, `None` if
+        /// either is acceptable.
         #[n(1)]
         must_exist: Option<bool>,
         /// The AppKey of LoRaWAN 1.0.x, or the NwkKey of LoRaWAN 1.1.
@@ -195,20 +198,22 @@ pub enum Command {
     /// Forget the DevNonces that a device has used.
     #[n(24)]
     FlushDevNonces(#[n(0)] DevEui),
-    /// Activate a device by personalisation, or with an imported session. The session gets the
-    /// device's next session epoch.
+    /// Activate a device by personalisation, or with an imported session. The state machine gives
+    /// the new session the next value of the device's session counter (the session epoch).
     #[n(25)]
     Activate {
         /// The device to activate.
         #[n(0)]
         dev_eui: DevEui,
-        /// The session to install. The log ignores the session's epoch and its granted downlink
-        /// counter values. The log never lowers the downlink counters of keys that are already in
-        /// use.
+        /// The session to install. The state machine ignores the given `epoch`, which identifies
+        /// the session, and assigns a new epoch. If the given session contains a reserved range of
+        /// downlink frame counters, the range is ignored. If the device has used the same session
+        /// keys before, the server skips the downlink frame counters that were already used with
+        /// those keys.
         #[n(1)]
         session: Box<DeviceSession>,
     },
-    /// End a device's activation.
+    /// Deactivate a device.
     #[n(26)]
     Deactivate(#[n(0)] DevEui),
     /// Queue a downlink.
@@ -217,11 +222,12 @@ pub enum Command {
         /// The device that the downlink is for.
         #[n(0)]
         dev_eui: DevEui,
-        /// The queue item to add. The item's state is `Queued`, except in an import.
+        /// The queue item to add. The item's state is `Queued`, unless the item is being imported.
         #[n(1)]
         item: QueueItem,
     },
-    /// Remove the items of a device's queue that are not yet assigned to a downlink.
+    /// Remove all items from a device's queue, except items that are already assigned to a
+    /// downlink.
     #[n(28)]
     FlushQueue(#[n(0)] DevEui),
     /// Create or change a gateway.
@@ -230,8 +236,8 @@ pub enum Command {
     /// Delete a gateway.
     #[n(30)]
     DeleteGateway(#[n(0)] GatewayEui),
-    /// An MQTT client has connected with a persistent session. The log creates the session, or
-    /// moves the existing session to the new connection.
+    /// Record that an MQTT client has connected with a persistent session. Applying the command
+    /// creates the session, or transfers an existing session to the new connection.
     #[n(31)]
     OpenClientSession {
         /// `ACCOUNT/CLIENT`: the name of the account, and the client identifier from the CONNECT
@@ -251,14 +257,15 @@ pub enum Command {
         #[n(4)]
         node: NodeId,
     },
-    /// Disconnect a persistent session, or end it.
+    /// Record that the client of a persistent session has disconnected. The session ends if the
+    /// session expiry interval is 0, or if `end` is `true`.
     #[n(32)]
     CloseClientSession {
         /// Client identifier.
         #[n(0)]
         client_id: String,
-        /// Fencing number of the connection, which is higher for newer connections. If the session
-        /// already has a newer connection, the command changes nothing.
+        /// The fencing token that the connection received when it opened the session. If a newer
+        /// connection has since taken over the MQTT session, the session is left unchanged.
         #[n(1)]
         fence: u64,
         /// Whether to end the session together with the connection.
@@ -274,7 +281,8 @@ pub enum Command {
         /// Client identifier.
         #[n(0)]
         client_id: String,
-        /// Fencing number of the connection: newer connections have higher numbers.
+        /// The fencing token that the connection received when it opened the session. The command
+        /// is rejected if a newer connection has taken over the session.
         #[n(1)]
         fence: u64,
         /// Subscriptions to add or replace.
@@ -290,18 +298,22 @@ pub enum Command {
         /// Client identifier.
         #[n(0)]
         client_id: String,
-        /// Fencing number of the connection: newer connections have higher numbers.
+        /// The fencing token that the connection received when it opened the session. The command
+        /// is rejected if a newer connection has taken over the session.
         #[n(1)]
         fence: u64,
         /// Queue sequence numbers of the acknowledged messages.
         #[n(2)]
         taken: Vec<u64>,
     },
-    /// Put a client's message into the queues of persistent sessions, or retain it, or both. A
-    /// retained message with an empty payload clears its topic.
+    /// Publish an MQTT client's message. The message's flags determine whether it is queued for
+    /// persistent sessions and whether it is retained. Retaining a message with an empty payload
+    /// clears the topic's retained message.
     #[n(35)]
     PublishMessage(#[n(0)] MqttMessage),
-    /// Raise the feature level of the log. Every member must know the new feature level.
+    /// Raise the cluster's feature level. A higher level enables commands and fields that were
+    /// added in newer versions of Tern. The command is rejected if any member's version of Tern
+    /// does not support the requested feature level.
     #[n(36)]
     RaiseFeatureLevel(#[n(0)] u32),
     /// Remove one item from a device's downlink queue, if it is not yet assigned to a downlink.
@@ -314,20 +326,22 @@ pub enum Command {
         #[n(1)]
         item_id: Id,
     },
-    /// A node with an empty log asks to become a member. This command needs feature level 2.
+    /// Admit a node with an empty Raft log as a new cluster member. This command requires a cluster
+    /// at feature level 2 or higher.
     #[n(38)]
     AdmitMember {
-        /// Key, name and address of the node that asks.
+        /// Key, name and address of the joining node.
         #[n(0)]
         plate: Nameplate,
-        /// The highest feature level that the node's version of Tern knows.
+        /// The highest feature level that the node's version of Tern supports.
         #[n(1)]
         feature_level: u32,
-        /// The unreachable member that the new member replaces: a member with the same name or key.
+        /// The unreachable member that the joining node replaces, if any. That member has the same
+        /// name or identity key as the joining node.
         #[n(2)]
         replaces: Option<NodeId>,
     },
-    /// Change the status of a member. This command needs feature level 2.
+    /// Change the status of a member. This command requires a cluster at feature level 2 or higher.
     #[n(39)]
     SetMemberStatus {
         /// The member whose status changes.
@@ -337,11 +351,13 @@ pub enum Command {
         #[n(1)]
         status: MemberStatus,
     },
-    /// Create or change many devices: all of them or none. This command needs feature level 3.
+    /// Create or change many devices atomically. This command requires a cluster at feature level 3
+    /// or higher.
     #[n(40)]
     ImportDevices(#[n(0)] Vec<ImportedDevice>),
-    /// Delete a list of devices of one application. Devices that were already deleted or moved to
-    /// another application are skipped. This command needs feature level 3.
+    /// Delete several devices from one application. Devices that were already deleted or moved to
+    /// another application are skipped. This command requires a cluster at feature level 3 or
+    /// higher.
     #[n(41)]
     DeleteDevices {
         /// The application that the devices belong to.
@@ -351,45 +367,53 @@ pub enum Command {
         #[n(1)]
         dev_euis: Vec<DevEui>,
     },
-    /// Set the state time back to this time. A state time that is already earlier does not change.
-    /// The leader proposes this command if the state time is ahead of the clocks of most members.
-    /// This command needs feature level 5.
+    /// Rewind the cluster's wall clock to the given time. `SetTimeBack` never moves the clock
+    /// forward. A leader with a fast clock can push the cluster's time into the future. The current
+    /// leader proposes `SetTimeBack` if most members' system clocks are behind the cluster's time.
+    /// This command requires a cluster at feature level 5 or higher.
     #[n(42)]
     SetTimeBack(#[n(0)] WallTime),
-    /// Skip downlink counter values and JoinNonces of all devices, because a node continues with a
-    /// copy of its data folder. The cluster may have used more values after the folder was copied.
-    /// The command contains the state time of the copy. This command needs feature level 5.
+    /// Advance the downlink frame counters and the JoinNonce of every device. This command is used
+    /// when a node boots from a copy of its data folder. Without this command, a node with an
+    /// outdated copy could reuse frame counters and JoinNonces. The argument is the cluster's
+    /// wall-clock time at the moment of the copy. This command requires a cluster at feature level
+    /// 5 or higher.
     #[n(43)]
     SkipNumbers(#[n(0)] WallTime),
-    /// A member reports that none of its frames waits for a decision. This command needs feature
-    /// level 6.
+    /// A member sends this command when all the uplinks that it buffered have been committed. This
+    /// command requires a cluster at feature level 6 or higher.
     #[n(44)]
     Settled {
-        /// The member that reports.
+        /// The member that sent the report.
         #[n(0)]
         node: NodeId,
-        /// Index of the last log entry that the member had applied when no frame waited.
+        /// The index of the last Raft log entry that the member has applied. The member reads its
+        /// last applied index while it has no uplinks buffered, so every uplink received before
+        /// that entry is already committed.
         #[n(1)]
         index: u64,
     },
-    /// Change the settings of the cluster. This command needs feature level 7.
+    /// Change the settings of the cluster. This command requires a cluster at feature level 7 or
+    /// higher.
     #[n(45)]
     SetClusterSettings(#[n(0)] ClusterSettings),
-    /// Keep the will of a client that connects, and end the will of its previous connection. This
-    /// command needs feature level 8.
+    /// Store the will of a connecting MQTT client. If the client's previous connection left a will
+    /// behind, the old will is removed. The previous connection's will message is published at this
+    /// point if MQTT requires it. This command requires a cluster at feature level 8 or higher.
     #[n(46)]
     SetWill {
         /// The new will.
         #[n(0)]
         will: Box<MqttWill>,
-        /// Whether the client continues its session.
+        /// Whether the client resumes its existing session.
         #[n(1)]
         resumes: bool,
     },
-    /// Remove a will, if it still exists. This command needs feature level 8.
+    /// Remove a will, if it still exists. This command requires a cluster at feature level 8 or
+    /// higher.
     #[n(47)]
     EndWill {
-        /// Session name of the client.
+        /// The account name and the client identifier, in the form `ACCOUNT/CLIENT`.
         #[n(0)]
         client_id: String,
         /// The connection to which the will belongs.
@@ -399,22 +423,23 @@ pub enum Command {
         #[n(2)]
         publish: bool,
     },
-    /// End this cluster if it is still empty, so that its members join another cluster. This
-    /// command needs feature level 9.
+    /// Dissolve this cluster if it is still empty, so that its members can join another cluster.
+    /// This command requires a cluster at feature level 9 or higher.
     #[n(48)]
     Dissolve {
-        /// Address of a node of the other cluster.
+        /// Address of a node in the cluster to join.
         #[n(0)]
         into: String,
-        /// Number of members that this cluster had when the proposer compared the two clusters.
+        /// The number of members that this cluster had when the command was proposed. The command
+        /// is rejected if the cluster's member count has changed in the meantime.
         #[n(1)]
         members: u32,
     },
 }
 
 impl Command {
-    /// Removes the fields that members with an older version of Tern do not know. A member with an
-    /// older version of Tern would stop at a log entry with an unknown field.
+    /// Clears the fields that members running an older version of Tern do not understand. A member
+    /// that runs an older version would shut down if it found an unknown field in a log entry.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no later fields")]
     pub fn keep_to_level(&mut self, level: u32) {
         if let Self::AcceptUplink(uplink) = self {
@@ -445,15 +470,15 @@ impl Command {
     }
 }
 
-/// The new or changed value of an object.
+/// A request to create or update an object, such as a device or a tenant.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Put<T> {
-    /// `true` if the object must exist (change), `false` if it must not exist (create), `None` to
-    /// accept both cases.
+    /// `Some(true)` only updates an existing object, and `Some(false)` only creates a new object.
+    /// `None` means upsert: the object is updated if it exists, and created otherwise.
     #[n(0)]
     pub must_exist: Option<bool>,
-    /// The complete new value of the object. The log ignores the times `created_at` and
-    /// `updated_at` in this value, and sets them itself.
+    /// The complete new value of the object. The state machine ignores the `created_at` and
+    /// `updated_at` fields of this value, and sets both timestamps itself.
     #[n(1)]
     pub value: T,
 }

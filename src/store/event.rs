@@ -1,8 +1,9 @@
-//! The rows of the event log, which tell what happened to devices.
+//! The rows of the event log, which record what happened to devices.
 //!
 //! An event row contains the names and tags that the device had when the event happened. A row's
-//! identifier is computed and not random, so two nodes that propose the same event compute the same
-//! identifier. Event rows are converted to JSON only when the server sends them to a client.
+//! identifier is deterministic rather than random, so two nodes that propose the same event produce
+//! the same identifier. Event rows are converted to JSON only when the server sends them to a
+//! client.
 
 use std::sync::Arc;
 
@@ -54,19 +55,20 @@ pub struct DeviceInfo {
 /// One row of the event log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EventRow {
-    /// Position in the event log, counted from 1. The query parameter `after=` of `GET
-    /// /api/v1/events` takes the position of an event.
+    /// Position in the event log, counted from 1. The `after=` query parameter of
+    /// `GET /api/v1/events` refers to this position.
     #[n(0)]
     pub sequence: u64,
     /// `deduplicationId`: all nodes compute the same identifier for the same event.
     #[n(1)]
     pub id: Id,
-    /// When the event happened. For an uplink, this is the time at which the first node of the
-    /// cluster received it.
+    /// When the event happened. For an uplink, this is the earliest time at which any node of the
+    /// cluster received the frame.
     #[n(2)]
     pub time: WallTime,
-    /// The device's names, tags and owners when the event happened. All event rows of one proposal
-    /// share one copy of the device data in memory.
+    /// Describes the device as it was at the time of the event, including its name, tags, tenant
+    /// and application. All event rows produced by the same command share one in-memory copy of
+    /// this device information.
     #[n(3)]
     #[cbor(with = "crate::cbor_arc")]
     pub device: Arc<DeviceInfo>,
@@ -76,14 +78,14 @@ pub struct EventRow {
 }
 
 impl EventRow {
-    /// The MQTT topic on which applications get the event.
+    /// The MQTT topic on which the event is published to applications.
     pub fn topic(&self) -> String {
         let DeviceInfo { application_id, dev_eui, .. } = self.device.as_ref();
         format!("application/{application_id}/device/{dev_eui}/event/{}", self.event.kind())
     }
 }
 
-/// An event of a device. The kinds and fields are those of ChirpStack's events
+/// An event concerning a device. The event kinds and their fields match ChirpStack's events
 /// (`api/proto/integration/integration.proto`).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Event {
@@ -93,7 +95,7 @@ pub enum Event {
     /// `join`: the server has accepted a join-request.
     #[n(1)]
     Join {
-        /// The DevAddr that the device got from the join.
+        /// The DevAddr assigned to the device by the join.
         #[n(0)]
         dev_addr: DevAddr,
     },
@@ -103,7 +105,8 @@ pub enum Event {
         /// Demodulation margin in dB.
         #[n(0)]
         margin_db: i8,
-        /// 0 for external power, 1..=254 for the charge of the battery, 255 for unknown.
+        /// Battery level: 0 means external power, 1..=254 is the charge level, and 255 means
+        /// unknown.
         #[n(1)]
         battery: u8,
     },
@@ -113,7 +116,7 @@ pub enum Event {
         /// The queue item that was sent.
         #[n(0)]
         queue_item_id: Id,
-        /// Whether the device acknowledged the item.
+        /// Whether the device acknowledged the downlink.
         #[n(1)]
         acknowledged: bool,
         /// The downlink's frame counter.
@@ -135,15 +138,15 @@ pub enum Event {
         /// Description in English.
         #[n(2)]
         description: String,
-        /// Further details as names and values.
+        /// Further details, as key-value pairs.
         #[n(3)]
         context: Tags,
     },
 }
 
 impl Event {
-    /// The name of the event's kind, as in ChirpStack. The MQTT topic of the event ends with the
-    /// name of its kind.
+    /// The name of the event's kind, as in ChirpStack. This name is the last level of the event's
+    /// MQTT topic.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Up(_) => "up",
@@ -156,7 +159,7 @@ impl Event {
     }
 }
 
-/// An uplink in the form in which applications get it.
+/// An uplink as it is delivered to applications.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpEvent {
     /// DevAddr.
@@ -168,7 +171,7 @@ pub struct UpEvent {
     /// Data rate.
     #[n(2)]
     pub dr: u8,
-    /// Uplink frame counter with all 32 bits.
+    /// The full 32-bit uplink frame counter.
     #[n(3)]
     pub f_cnt: u32,
     /// FPort; `None` if the frame had none.
@@ -190,13 +193,14 @@ pub struct UpEvent {
     /// Modulation of the uplink.
     #[n(9)]
     pub modulation: Modulation,
-    /// Whether the uplink had to wait at a node before the log accepted it. The server does not
-    /// answer a late uplink.
+    /// Whether the uplink was buffered on a node before the cluster could commit it. The server
+    /// sends no downlink when such a late uplink is finally committed.
     #[n(10)]
     pub late: bool,
-    /// The gateways' locations when the uplink was accepted, in the order of `receptions`; `None`
-    /// for an unregistered gateway. Event rows that were written below feature level 3 have no
-    /// locations.
+    /// The location of each gateway when the uplink was accepted, in the same order as
+    /// `receptions`. The location is `None` for an unregistered gateway. Uplink events include
+    /// gateway locations only if the cluster was at feature level 3 or higher when the event was
+    /// written.
     #[n(11)]
     pub locations: Option<Vec<Option<Location>>>,
 }
@@ -237,7 +241,7 @@ pub enum LogLevel {
     /// An event for information only.
     #[n(0)]
     Info,
-    /// A warning that an operator should look at.
+    /// A possible problem that needs an operator's attention.
     #[n(1)]
     Warning,
     /// An operation that has failed.
@@ -245,8 +249,8 @@ pub enum LogLevel {
     Error,
 }
 
-/// The codes of `log` events. Every code is also one of ChirpStack's codes
-/// (`api/proto/integration/integration.proto`).
+/// Identifies the kind of problem that a `log` event reports. Tern uses only log codes that
+/// ChirpStack also defines (`api/proto/integration/integration.proto`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum LogCode {

@@ -1,5 +1,5 @@
-//! Keeps the sequence numbers, the age and the size of the event log, and a hash over all its rows.
-//! Each node has the event rows in its storage file.
+//! Tracks metadata about the event log: the range of sequence numbers, the age and size of the
+//! rows, and a running hash. The event data itself is kept in each node's storage file.
 
 use std::collections::VecDeque;
 
@@ -38,20 +38,24 @@ impl Default for EventBounds {
     }
 }
 
-/// The state time and the leader ticks at one moment. The event log computes the age of its rows
-/// from these two values.
+/// A reading of the cluster's two replicated clocks: the wall clock and the monotonic clock. An
+/// event's age is the difference between the current clock reading and the reading when the event
+/// was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Clocks {
-    /// State time.
+    /// The cluster's replicated wall-clock time.
     pub(crate) wall: WallTime,
-    /// Leader ticks in microseconds; `None` below feature level 5.
+    /// Microseconds since the cluster was founded. The current leader measures the elapsed time
+    /// with its own monotonic clock. This is `None` until the cluster is upgraded to feature
+    /// level 5.
     pub(crate) ticks: Option<u64>,
 }
 
 impl Clocks {
-    /// Returns the microseconds since `earlier`. Leader ticks take precedence if both values
-    /// contain them. State time would make rows too old after one leader's wall clock was years
-    /// ahead.
+    /// Returns the microseconds since `earlier`. Uses the monotonic clock if both `self` and
+    /// `earlier` have a monotonic reading, and the wall clock otherwise. The monotonic clock is
+    /// preferred because a leader whose wall clock is years ahead would make every event appear
+    /// expired.
     fn micros_since(self, earlier: Self) -> u64 {
         match (self.ticks, earlier.ticks) {
             (Some(now), Some(before)) if !sabotage::planted(Bug::AgeByWallClock) => {
@@ -62,7 +66,7 @@ impl Clocks {
     }
 }
 
-/// A segment of the event log: rows that are deleted together.
+/// A segment of the event log, that is, a run of rows that are deleted together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 struct Piece {
     /// Sequence number of the first row in the segment.
@@ -71,18 +75,18 @@ struct Piece {
     /// Encoded size of the segment's rows in bytes.
     #[n(1)]
     bytes: u64,
-    /// State time at which the segment's first row was written.
+    /// The wall-clock time at which the first of these events was written.
     #[n(2)]
     opened_at: WallTime,
-    /// State time at which the segment's last row was written.
+    /// The wall-clock time at which the last of these events was written.
     #[n(3)]
     last_at: WallTime,
-    /// Leader ticks in microseconds at which the segment's first row was written; `None` below
-    /// feature level 5.
+    /// The monotonic timestamp of the segment's first event, in microseconds. This is `None` until
+    /// the cluster is upgraded to feature level 5.
     #[n(4)]
     opened_ticks: Option<u64>,
-    /// Leader ticks in microseconds at which the segment's last row was written; `None` below
-    /// feature level 5.
+    /// The monotonic timestamp of the segment's last event, in microseconds. This is `None` until
+    /// the cluster is upgraded to feature level 5.
     #[n(5)]
     last_ticks: Option<u64>,
 }
@@ -97,13 +101,13 @@ impl Piece {
     }
 }
 
-/// The segments of the event log, and its first and next sequence number.
+/// The event log's segments, its first sequence number and its next sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct EventLog {
     /// The lowest sequence number that can still be read.
     #[n(0)]
     pub(crate) first: u64,
-    /// The sequence number that the next row will get.
+    /// The sequence number that will be assigned to the next row.
     #[n(1)]
     pub(crate) next: u64,
     /// Rolling hash of all rows: SHA-256 over the previous hash and the encoded row.
@@ -133,7 +137,7 @@ impl Default for EventLog {
 }
 
 impl EventLog {
-    /// Updates the size and the hash of the event log after a new row.
+    /// Updates the event log's size and hash to include a new row.
     pub(crate) fn append(&mut self, row: &[u8], now: Clocks) {
         let bytes = u64::try_from(row.len()).unwrap_or(u64::MAX);
         self.hash = Sha256::new_with_prefix(self.hash).chain_update(row).finalize().into();
@@ -162,7 +166,8 @@ impl EventLog {
     /// Deletes the oldest segments if they are too old, or if the event log is too large. The
     /// newest segment is never deleted.
     ///
-    /// * Returns the lowest sequence number that is still kept, or `None` if no rows were deleted.
+    /// * If any rows were deleted, returns the sequence number of the oldest remaining row.
+    ///   Otherwise returns `None`.
     pub(crate) fn trim(&mut self, now: Clocks) -> Option<u64> {
         let before = self.first;
         while let (Some(oldest), Some(following)) = (self.pieces.front(), self.pieces.get(1)) {
@@ -177,12 +182,14 @@ impl EventLog {
         (self.first > before).then_some(self.first)
     }
 
-    /// Sets the leader ticks of all segments that have none. Call this function when the feature
-    /// level rises to 5.
+    /// Sets the monotonic timestamp to `ticks` for all events that do not have one yet. Call this
+    /// function when the cluster is upgraded to feature level 5. Before that upgrade, events have
+    /// only wall-clock timestamps.
     ///
-    /// * `ticks`: the current leader ticks. The real age of the rows is unknown, so the rows count
-    ///   as newly written. Rows without leader ticks may therefore stay for up to seven days longer
-    ///   than other rows.
+    /// * `ticks`: the current reading of the cluster's replicated monotonic clock. Events from
+    ///   before the upgrade are treated as if they had been written at this time. Events expire at
+    ///   an age of seven days. An event that is almost seven days old at the upgrade is kept for
+    ///   another seven days, or fourteen days in total.
     pub(crate) fn count_ticks_from(&mut self, ticks: u64) {
         for piece in &mut self.pieces {
             piece.opened_ticks.get_or_insert(ticks);
@@ -190,9 +197,10 @@ impl EventLog {
         }
     }
 
-    /// Forgets the rows below the sequence number `first`, because no node has these rows. The
-    /// counted size of the oldest segment does not change. The event log may therefore count up to
-    /// one segment too much.
+    /// Moves the start of the event log forward to sequence number `first`. Call this function when
+    /// the older rows are no longer stored on any node. Row sizes are tracked per group of
+    /// consecutive rows. The event log's byte count shrinks only when all the rows in a group have
+    /// been removed. The byte count can therefore be higher than the size of the remaining rows.
     pub(crate) fn forget_below(&mut self, first: u64) {
         self.first = first.clamp(self.first, self.next);
         while self.pieces.get(1).is_some_and(|following| following.first <= self.first) {
@@ -213,7 +221,7 @@ mod tests {
         Clocks { wall: WallTime::from_unix_secs(seconds), ticks: None }
     }
 
-    /// Returns a time at which the wall clock and the leader ticks differ.
+    /// Returns a clock reading with separate values for the wall clock and the monotonic clock.
     fn apart(wall: i64, ticks: u64) -> Clocks {
         Clocks { ticks: Some(ticks * 1_000_000), ..at(wall) }
     }

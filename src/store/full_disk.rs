@@ -1,13 +1,15 @@
-//! Defines which commands the log accepts even if too many disks are full.
+//! Defines which commands the cluster still accepts when too many nodes have full disks.
 //!
-//! The accepted commands are small and rare. An operator needs these commands to free disk space.
-//! The commands may use a part of the disk space that each node keeps in reserve.
+//! To free disk space, an operator must still be able to run some commands, such as deletions.
+//! Because such commands are small and rare, they are allowed to use part of the disk space that
+//! each node keeps in reserve.
 
 use crate::{Command, MemberStatus};
 
 impl Command {
-    /// Returns whether the log accepts this command even if too many disks are full. The accepted
-    /// commands delete objects, let restarted nodes serve again, or change the members.
+    /// Returns `true` if this command is allowed even when the cluster is running out of disk
+    /// space. Deletions and membership changes are allowed. The commands that a node sends when it
+    /// boots are also allowed.
     pub const fn passes_full_disks(&self) -> bool {
         matches!(
             self,
@@ -25,8 +27,9 @@ impl Command {
                 | Self::FlushQueue(_)
                 | Self::CancelItem { .. }
                 | Self::AdmitMember { .. }
-                // The status `Down` is missing, because a member with an unstable link would use up
-                // the disk space in reserve.
+                // While the disks are full, the cluster deliberately does not mark members as
+                // `Down`. A flapping link could cause so many `Down` entries in the Raft log that
+                // they would use up the last free disk space.
                 | Self::SetMemberStatus {
                     status: MemberStatus::Up | MemberStatus::Leaving | MemberStatus::Revoked,
                     ..

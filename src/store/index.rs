@@ -1,6 +1,6 @@
-//! Indexes for fast look-ups in the state by name, address and owner, and counts of objects. The
-//! indexes are computed from the state, so neither the snapshot nor the state hash contains them. A
-//! node builds the indexes again when it restores a state from a snapshot.
+//! Lookup tables that find objects in the state by name, address or owner. This module also keeps
+//! object counts. The indexes are derived from the state, so they are not included in snapshots or
+//! in the state hash. A node rebuilds the indexes when it restores the state from a snapshot.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::model::{Application, Device, DeviceProfile, Gateway, Tenant, User};
 use crate::queue_bytes::QueueBytes;
 use crate::subscriptions::Subscriptions;
 
-/// Distinguishes the two sessions that a device can have.
+/// Selects either a device's current session or its pending session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SessionSlot {
     /// [`Device::session`]
@@ -23,7 +23,7 @@ pub enum SessionSlot {
     Pending,
 }
 
-/// Maps that are computed from the state.
+/// Lookup tables that are derived from the replicated state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     pub(crate) addresses: OrdSet<(DevAddr, DevEui, SessionSlot)>,
@@ -40,7 +40,8 @@ pub(crate) struct Index {
     pub(crate) profile_names: OrdMap<(Option<Id>, String), Id>,
     pub(crate) user_emails: OrdMap<String, Id>,
     pub(crate) replies: OrdMap<RequestId, u64>,
-    /// The times at which the sessions of disconnected clients end, in leader ticks (microseconds).
+    /// The expiry times of the MQTT sessions of disconnected clients. The expiry times are in
+    /// microseconds on the cluster's monotonic clock.
     pub(crate) session_ends: OrdSet<(u64, String)>,
     pub(crate) sessions_of_account: OrdSet<(String, String)>,
     pub(crate) subscriptions: Subscriptions,
@@ -52,7 +53,8 @@ pub(crate) struct Index {
     pub(crate) retained_bytes: u64,
 }
 
-/// The only properties of a device that affect the index.
+/// The indexed fields of a device. `Index::device_changed` updates the lookup tables only if one of
+/// these fields has changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DeviceTraits {
     application: Id,
@@ -80,7 +82,7 @@ fn count(counts: &mut OrdMap<Id, u32>, id: Id, more: bool) {
 }
 
 impl Index {
-    /// Updates the index after a change of a device. `before` is `None` for a new device. `after`
+    /// Updates the index after a device has changed. `before` is `None` for a new device. `after`
     /// is `None` for a deleted device.
     pub(crate) fn device_changed(
         &mut self,
@@ -109,7 +111,7 @@ impl Index {
         }
     }
 
-    /// Updates the index after a change of a device's name or application.
+    /// Updates the index after a device's name or application has changed.
     pub(crate) fn device_named(&mut self, before: Option<&Device>, after: Option<&Device>) {
         if let (Some(before), Some(after)) = (before, after)
             && (&before.name, before.application_id) == (&after.name, after.application_id)
@@ -156,8 +158,8 @@ impl Index {
         self.user_emails.insert(user.email.clone(), user.id);
     }
 
-    /// Updates the index after a change of the account or the end time of a client session.
-    /// Subscriptions have an index of their own.
+    /// Updates the tables that look up MQTT sessions by account and by expiry time. This function
+    /// does not update the index of subscriptions.
     pub(crate) fn session_changed(
         &mut self,
         before: Option<&Arc<ClientSession>>,

@@ -1,4 +1,4 @@
-//! Says in an operator's words what each feature level of the log switches on.
+//! Describes each feature level for operators.
 
 use crate::apply::IMPORT_LEVEL;
 use crate::limits::{
@@ -6,10 +6,12 @@ use crate::limits::{
     SESSIONS_LEVEL,
 };
 
-/// What an operator must do before the cluster can use something of a higher feature level.
+/// The instruction shown to an operator who tries to use a feature that the cluster has not enabled
+/// yet.
 pub const FINISH_FIRST: &str = "upgrade every node, then run `tern cluster upgrade finish`";
 
-/// Each feature, behind the level from which the cluster has it. Every level needs an entry.
+/// A description of each feature, paired with the feature level that enables it. This list must
+/// describe at least one feature for every level above `RELEASED_LEVEL`.
 const FEATURES: &[(u32, &str)] = &[
     (IMPORT_LEVEL, "importing and deleting many devices in one step"),
     (IMPORT_LEVEL, "gateway locations in events, and profile fields that Tern only stores"),
@@ -23,12 +25,13 @@ const FEATURES: &[(u32, &str)] = &[
     (DISSOLVE_LEVEL, "joining another cluster that discovery finds, while this one is empty"),
 ];
 
-/// Returns the features of this version that a cluster at the feature level `level` does not use.
+/// Returns the features that stay disabled until the cluster is upgraded beyond feature level
+/// `level`.
 pub fn switched_off(level: u32) -> impl Iterator<Item = &'static str> {
     FEATURES.iter().filter(move |(from, _)| *from > level).map(|(_, feature)| *feature)
 }
 
-/// Returns the refusal of a command that needs the feature level `level`.
+/// Returns the error for a command that is rejected because it needs feature level `level`.
 pub(crate) fn lacking(level: u32) -> crate::Refusal {
     crate::Refusal::Invalid(format!("this needs feature level {level}: {FINISH_FIRST}"))
 }

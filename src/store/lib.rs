@@ -1,26 +1,28 @@
-//! The replicated state. The log gives all nodes the same [`Command`]s in the same order.
-//! [`State::apply`] changes the state, and returns a [`Reply`] for each command.
+//! The replicated state. The Raft log delivers the same [`Command`]s to every node in the same
+//! order. [`State::apply`] changes the state, and returns a [`Reply`] for each command.
 //!
-//! This crate has no clock, random numbers or keys, so the same log always gives the same state.
-//! The modules, in the order in which a log entry passes through them:
+//! This crate has no access to a clock, random numbers or keys, so the same log always produces the
+//! same state. The modules, in the order in which a log entry passes through them:
 //!
-//! * [`encode_entry`] and [`decode_entry`] are strict: a node stops at a log entry that it does not
-//!   understand.
-//! * [`State::apply`] returns answers ([`Reply`]), rows of the event log ([`EventRow`]), and the
-//!   changes that the node must act upon ([`Change`]). The event rows must be stored together with
-//!   the index of the log entry. A retried request gets the same answer as the first attempt.
-//!   Answers about a device's frames are stored with the device. All answers that are not about
-//!   frames share one list of limited length.
-//! * `read.rs` contains the queries of the state: objects, lists, pages, sessions by address,
-//!   client queues.
-//! * [`State::renew`] turns the state into the start of a new cluster, after a restore or the loss
-//!   of a majority.
+//! * [`encode_entry`] and [`decode_entry`] are strict: a node shuts down if it reads a log entry
+//!   that it does not understand.
+//! * [`State::apply`] returns replies ([`Reply`]), event log rows ([`EventRow`]), and the changes
+//!   that the node must act on ([`Change`]). The event rows must be stored together with the index
+//!   of the log entry. A retried request receives the same reply as the first attempt. If the
+//!   command handles a device's uplink, join-request or downlink, the reply is cached in that
+//!   device's record. Replies to all other commands, such as creating a user, are cached in a
+//!   single list of limited length.
+//! * `read.rs` contains the queries on the state: single objects, lists, pagination, sessions by
+//!   DevAddr, and client queues.
+//! * [`State::renew`] prepares the data of an old cluster for use in a new cluster. A new cluster
+//!   is needed when a backup is restored, or when a majority of the nodes is lost.
 //! * [`State::snapshot`], [`SnapshotBuilder`] and [`State::state_hash`] work on the whole state. A
 //!   snapshot or hash can be computed from a cheap clone of the state while the node applies
-//!   further entries. Snapshots do not contain the event log: nodes copy its rows separately.
+//!   further entries. Snapshots do not contain the event log. A node that installs a snapshot
+//!   fetches the missing events from other nodes.
 //!
-//! [`limits`] contains a limit for every list, queue and map that can grow. The indexes in
-//! `index.rs` are computed from the state and are never sent to other nodes.
+//! [`limits`] defines a limit for every growable list, queue and map. The indexes in `index.rs` are
+//! derived from the state and are never sent to other nodes.
 
 mod apply;
 mod cbor_arc;

@@ -1,40 +1,48 @@
-//! Limits on every list, queue and map of the state that can grow. Nodes with different limits
-//! would compute different states, so a changed limit needs a new feature level.
+//! Size limits for every growable list, queue and map in the replicated state. All nodes must apply
+//! the same limits, or their states would diverge. A change to a limit must therefore be tied to a
+//! new feature level (a cluster-wide version number). All nodes then start using the new limit at
+//! the same log entry.
 
 use clock::Duration;
 
-/// The highest feature level that this version of Tern knows. A log entry that needs a higher
-/// feature level stops the node. The rules and limits of a level apply only when
-/// `State::feature_level` has reached that level.
+/// The highest feature level that this version of Tern supports. The feature level is a version
+/// number that the whole cluster shares. It determines which commands the Raft log can contain, and
+/// how nodes apply them. A node shuts down if it reads a log entry that needs a feature level it
+/// does not support. A new rule or limit takes effect only after the cluster's feature level has
+/// been raised (see `State::feature_level`).
 pub const FEATURE_LEVEL: u32 = 9;
-/// The feature level of a cluster that version 0.1.0 has founded. The first log entry of version
-/// 0.1.0 contains no feature level.
+/// The feature level of a cluster that was founded by Tern 0.1.0. Tern 0.1.0 does not write a
+/// feature level into the cluster's first log entry.
 pub const RELEASED_LEVEL: u32 = 2;
 /// Maximum length of an encoded log entry, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 8 << 20;
-/// Maximum time that one log entry can add to the leader ticks, in microseconds. The limit is one
-/// day, because an idle cluster may write no log entry for a whole day. The time does not include
-/// periods in which the leader's process was suspended.
+/// A single log entry advances the cluster's monotonic clock by at most this many microseconds. In
+/// an idle cluster, a whole day can pass between two log entries. If one entry could not advance
+/// the monotonic clock by a full day, the clock would lose time while the cluster is idle. The
+/// cluster's monotonic clock does not advance while the leader's process is suspended.
 pub const ELAPSED_MICROS_MAX: u64 = 24 * 3_600 * 1_000_000;
-/// The value of [`ELAPSED_MICROS_MAX`] for feature levels below 3, in microseconds.
+/// The value that replaces [`ELAPSED_MICROS_MAX`] in a cluster below feature level 3. The unit is
+/// microseconds.
 pub const ELAPSED_MICROS_MAX_LEVEL_2: u64 = 60_000_000;
-/// Maximum number of answers that are stored for retries. Answers about frames have their own
-/// limit.
+/// Maximum number of replies that are cached so that retried requests can be answered. This limit
+/// does not cover commands that handle a device's uplink, join-request or downlink. Each device has
+/// its own bounded cache for the replies to commands that concern its radio frames.
 pub const REPLIES_MAX: usize = 16_384;
 /// Maximum number of members in a cluster, not counting removed members.
 pub const MEMBERS_MAX: usize = 9;
-/// Maximum number of tombstones of removed members. If there are too many tombstones, the oldest
-/// ones are deleted.
+/// Maximum number of tombstones kept for removed members. If there are too many tombstones, the
+/// oldest ones are deleted.
 pub const REVOKED_MAX: usize = 1_000;
-/// Maximum number of downlinks that wait for one device.
+/// Maximum number of downlinks queued for one device.
 pub const DEVICE_QUEUE_MAX: usize = 256;
-/// Maximum number of devices that one command imports. Applying the largest import takes a few
-/// milliseconds.
+/// Maximum number of devices that a single command can import. A command of the maximum size takes
+/// a few milliseconds to apply.
 pub const IMPORT_DEVICES_MAX: usize = 256;
 /// Maximum length of an application payload in a downlink, in bytes. No region allows a longer
 /// payload.
 pub const DOWNLINK_BYTES_MAX: usize = 242;
-/// Maximum number of ended device sessions whose downlink counters are recorded.
+/// The maximum number of ended device sessions that the cluster remembers. The cluster keeps an
+/// ended session's downlink frame counters in case the same keys are used again.
 pub const RETIRED_MAX: usize = 100_000;
 /// Age at which event rows are deleted.
 pub const EVENT_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
@@ -45,57 +53,69 @@ pub const EVENT_BYTES_MAX: u64 = 1 << 30;
 pub const EVENT_PIECE_BYTES: u64 = 4 << 20;
 /// Longest time that one segment of the event log covers.
 pub const EVENT_PIECE_AGE: Duration = Duration::from_secs(3_600);
-/// The feature level from which the limits on a single persistent MQTT session apply. Level 3 also
-/// adds the MQTT 5 properties of subscriptions, and the expiry interval in a DISCONNECT packet.
+/// From this feature level on, each persistent MQTT session has its own resource limits. The
+/// cluster then also supports MQTT 5 subscription properties, and honours the session expiry
+/// interval in a DISCONNECT packet.
 pub const SESSIONS_LEVEL: u32 = 3;
-/// From this feature level on, [`mqtt::LOOKUP_BUDGET`] limits each search for the subscribers of a
-/// topic.
+/// From this feature level on, the broker limits the cost of looking up a topic's subscribers. Each
+/// lookup then visits at most [`mqtt::LOOKUP_BUDGET`] nodes of the topic trie.
 pub const LOOKUP_LEVEL: u32 = 4;
-/// From this feature level on, leader ticks determine the age of event rows. A log entry can then
-/// also set the state time back.
+/// From this feature level on, the cluster measures the age of events with monotonic time instead
+/// of wall-clock time. This feature level also lets the leader rewind the cluster's replicated wall
+/// clock.
 pub const CLOCKS_LEVEL: u32 = 5;
-/// From this feature level on, the log accepts frames that had to wait while newer frames of the
-/// same device were accepted.
+/// The feature level that lets the cluster accept uplinks out of order. The cluster can then accept
+/// a delayed uplink even after it has accepted newer uplinks from the same device.
 pub const LATE_LEVEL: u32 = 6;
-/// From this feature level on, a member that was given up or removed can return with its frames and
-/// its MQTT clients. The node that hears a device gets its downlink counter values at once, queues
-/// can be longer than [`SESSION_QUEUE_MAX`], and the log contains settings of the cluster.
+/// The feature level that lets a removed member rejoin without losing its buffered uplinks or its
+/// MQTT clients. A member that returns after a long outage (status `Cleaned`) also keeps its
+/// uplinks and clients. This feature level makes three more changes. When a node receives an uplink
+/// from a new device, the cluster immediately reserves downlink frame counters for that node.
+/// Operators can change cluster-wide settings. An MQTT session's queue can grow beyond its
+/// guaranteed capacity ([`SESSION_QUEUE_MAX`]).
 pub const RETURN_LEVEL: u32 = 7;
-/// From this feature level on, the log contains wills, shared subscriptions and the rules of MQTT
-/// accounts. Members that know this level exchange routes and messages.
+/// The feature level that adds MQTT wills, shared subscriptions and per-account access rules to the
+/// replicated state. Two members exchange MQTT routes and messages only if both run a version of
+/// Tern that supports `BROKER_LEVEL`.
 pub const BROKER_LEVEL: u32 = 8;
-/// From this feature level on, an empty cluster can end in order to join another one.
+/// From this feature level on, an unused cluster can dissolve so that its nodes can join another
+/// cluster. A cluster is unused if it holds no user data.
 pub const DISSOLVE_LEVEL: u32 = 9;
-/// Maximum number of wills in the state.
+/// Maximum number of MQTT will messages that the cluster stores.
 pub const WILLS_MAX: usize = 50_000;
-/// Maximum size of all wills in the state, in bytes.
+/// Maximum total size of the stored MQTT will messages, in bytes.
 pub const WILL_BYTES_MAX: u64 = 32 << 20;
-/// Maximum number of rules of one MQTT account.
+/// Maximum number of rules per MQTT account.
 pub const MQTT_RULES_MAX: usize = 100;
-/// Time for which the frames of a member count that was given up or removed, in leader ticks
-/// (microseconds). After this time, the log may refuse them.
+/// The grace period for a member that the cluster has given up on. The period starts when the
+/// member is removed, or when a long outage changes its status to `Cleaned`. During the grace
+/// period, the node can come back and deliver the uplinks that it buffered. The value is in
+/// microseconds on the cluster's monotonic clock. After this period, the cluster might reject that
+/// member's buffered uplinks.
 pub const CLEANED_HOLD_MICROS: u64 = 7 * 24 * 3_600 * 1_000_000;
 /// Maximum number of persistent MQTT sessions.
 pub const CLIENT_SESSIONS_MAX: usize = 10_000;
 /// Maximum number of subscriptions in one persistent session.
 pub const SUBSCRIPTIONS_MAX: usize = 100;
-/// Each persistent session can have this many entries in its queue. A longer queue loses its oldest
-/// entries if [`QUEUED_MAX`] or [`LONG_QUEUE_MAX`] is exceeded. The state counts the lost entries.
+/// The guaranteed queue capacity of each persistent session, in entries. A queue can grow to
+/// [`LONG_QUEUE_MAX`] entries if there is room under the cluster-wide limit, [`QUEUED_MAX`]. When a
+/// queue is over its limit, its oldest entries are dropped, and the session counts the dropped
+/// entries.
 pub const SESSION_QUEUE_MAX: usize = 1_000;
-/// Maximum number of entries in the queue of one persistent session. An entry for an event takes
-/// about 50 bytes.
+/// Maximum number of entries in the queue of one persistent session. Each queued device event takes
+/// up about 50 bytes.
 pub const LONG_QUEUE_MAX: usize = 100_000;
-/// Number of entries in all queues together, above which no queue may be longer than
-/// [`SESSION_QUEUE_MAX`].
+/// Limit on the total number of entries across all session queues. While the total exceeds
+/// `QUEUED_MAX`, each session can queue only [`SESSION_QUEUE_MAX`] entries.
 pub const QUEUED_MAX: u64 = 1_000_000;
-/// Maximum size of the clients' messages that wait for one persistent session, in bytes. If a queue
-/// exceeds this size, its oldest messages are dropped.
+/// Maximum total size of the client-published messages queued for one persistent session, in bytes.
+/// If a queue exceeds this size, its oldest messages are dropped.
 pub const SESSION_QUEUE_BYTES_MAX: u64 = 16 << 20;
-/// Limit on the total size of the messages that wait in the queues of persistent sessions, in
-/// bytes. A message that waits for several sessions counts only once. If all waiting messages
-/// together exceed this size, the session with the most waiting bytes loses its oldest messages.
+/// Maximum total size of the messages queued for all persistent sessions, in bytes. A message that
+/// is queued for several sessions is counted only once. If the total exceeds this limit, the oldest
+/// messages are dropped from the session with the most queued bytes.
 pub const QUEUED_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of topics with a retained message.
 pub const RETAINED_MAX: usize = 20_000;
-/// Maximum size of all retained messages, in bytes.
+/// Maximum total size of the retained messages, in bytes.
 pub const RETAINED_BYTES_MAX: u64 = 64 << 20;

@@ -5,30 +5,31 @@ use minicbor::{Decode, Encode};
 
 use crate::NodeId;
 
-/// The status of a member, as the leader records it in the log. Only the status `Revoked` must
-/// always be correct.
+/// The status of a member, as the leader records it in the log. A status such as `Up` or `Down` can
+/// be out of date, so the cluster treats it only as a hint. The exception is `Revoked`, which
+/// reliably means that the member has been removed from the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum MemberStatus {
     /// The member was admitted, but has not caught up with the log and does not vote yet.
     #[n(0)]
     Joining,
-    /// The member votes, and other members have received messages from it recently.
+    /// The member is a Raft voter, and other members have heard from it recently.
     #[default]
     #[n(1)]
     Up,
-    /// The leader receives messages from the member again, and the member is catching up with the
-    /// log.
+    /// The member is reachable again after an outage, and is catching up with the Raft log.
     #[n(2)]
     Healing,
     /// The member is about to be removed.
     #[n(3)]
     Leaving,
-    /// Nobody has received a message from the member for a while.
+    /// No node has received a message from the member for a while.
     #[n(4)]
     Down,
-    /// The member has been down for so long that it was given up. The member keeps its raft id and
-    /// its copy of the log.
+    /// The member has been down for longer than the setting `cluster.autoclean` allows, so the
+    /// cluster no longer waits for it to return. The member keeps its raft id and its copy of the
+    /// log.
     #[n(5)]
     Cleaned,
     /// The member was removed. A tombstone of the member remains, because its raft id must never be
@@ -38,7 +39,7 @@ pub enum MemberStatus {
 }
 
 impl MemberStatus {
-    /// The name of the status in texts and events.
+    /// The name of the status, as it appears in messages and events.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Joining => "joining",
@@ -71,13 +72,13 @@ pub struct Nameplate {
 /// The replicated data about one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Member {
-    /// How often the node has started.
+    /// The node's boot counter: how many times the node has booted.
     #[n(0)]
     pub boot: u64,
-    /// The highest feature level that the node's version of Tern knows.
+    /// The highest feature level that the node's version of Tern supports.
     #[n(1)]
     pub feature_level: u32,
-    /// When the node last started, in state time.
+    /// The time of the node's last boot, according to the cluster's wall clock.
     #[n(2)]
     pub booted_at: WallTime,
     /// The node's key, name and address.
@@ -88,15 +89,18 @@ pub struct Member {
     #[n(4)]
     #[cbor(default)]
     pub status: MemberStatus,
-    /// The old member that this member will replace as a voter.
+    /// The Raft voter that this member will replace.
     #[n(5)]
     pub replaces: Option<NodeId>,
-    /// Index of the last log entry that the member had applied when none of its frames waited for a
-    /// decision; `None` if the member has never reported it.
+    /// When a member has no uplinks left to commit, it reports the index of the last Raft log entry
+    /// that it applied. This field holds the highest log index that the member has reported. Until
+    /// the member first reports a log index, this field holds `None` or the initial value that was
+    /// assigned on admission.
     #[n(6)]
     pub settled: Option<u64>,
-    /// When the member was given up or removed, in leader ticks; `None` if its status is neither
-    /// `Cleaned` nor `Revoked`.
+    /// The time at which the cluster removed the member or gave up on it. The value is in
+    /// microseconds on the cluster's monotonic clock. The value is `None` unless the member's
+    /// status is `Cleaned` (unreachable for too long) or `Revoked` (removed).
     #[n(7)]
     pub cleaned_at: Option<u64>,
 }
@@ -108,18 +112,22 @@ impl Member {
     }
 }
 
-/// The settings that an operator has changed for the whole cluster. They take precedence over the
-/// settings of each node.
+/// The settings that an operator has changed for the whole cluster. These cluster-wide settings
+/// override each node's own configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterSettings {
-    /// Time after which a member that is away is cleaned, in milliseconds; 0 for never. `None` if
-    /// each node's own setting counts.
+    /// The time, in milliseconds, that the cluster waits for an unreachable member before giving up
+    /// on it (status `Cleaned`). A value of 0 means that the cluster waits forever. `None` means
+    /// that each node uses the value from its own configuration.
     #[n(0)]
     pub autoclean_ms: Option<u64>,
-    /// Number of members that must remain; `None` if each node's own setting counts.
+    /// The minimum cluster size. The cluster gives up on an unreachable member (status `Cleaned`)
+    /// only if at least this many members would remain. `None` means that each node uses the value
+    /// from its own configuration.
     #[n(1)]
     pub min_members: Option<u32>,
-    /// How members of shared subscriptions are chosen. This setting needs feature level 8.
+    /// The strategy for choosing which member of a shared subscription group receives a message.
+    /// This setting needs feature level 8.
     #[n(2)]
     pub share_strategy: Option<crate::ShareStrategy>,
 }

@@ -1,7 +1,7 @@
-//! Counts the bytes of clients' messages that wait for each persistent session, and finds the
-//! session with the most bytes. Also counts the entries in all queues. The counts are computed from
-//! the queues and are not replicated. A message that waits for several sessions counts for each of
-//! them.
+//! Tracks how many bytes of client-published messages are queued for each persistent session. This
+//! module also finds the session with the most queued bytes, and tracks the total number of queue
+//! entries across all sessions. The counts are derived from the queues and are not replicated. A
+//! message that is queued for several sessions counts in full towards each session's byte total.
 
 use imbl::{OrdMap, OrdSet};
 
@@ -13,28 +13,32 @@ pub(crate) struct QueueBytes {
 }
 
 impl QueueBytes {
-    /// How many bytes of clients' messages wait for a session.
+    /// The total size in bytes of the client-published messages in a session's queue.
     pub(crate) fn of(&self, client_id: &str) -> u64 {
         self.sessions.get(client_id).copied().unwrap_or(0)
     }
 
-    /// The session with the most waiting bytes; `None` if no message waits.
+    /// The session with the most queued bytes; `None` if no session has a client-published message
+    /// in its queue.
     pub(crate) fn heaviest(&self) -> Option<&str> {
         self.by_weight.get_max().map(|(_, client_id)| client_id.as_str())
     }
 
-    /// The number of entries in all queues.
+    /// The total number of entries across all queues.
     pub(crate) const fn entries(&self) -> u64 {
         self.entries
     }
 
-    /// Counts a new queue entry. An entry for an event has 0 bytes.
+    /// Records that an entry was added to a session's queue. Increments the entry count and adds
+    /// `bytes` to the session's byte total. Pass 0 for `bytes` if the entry is a device event,
+    /// because only client-published messages count towards the byte total.
     pub(crate) fn add(&mut self, client_id: &str, bytes: u64) {
         self.entries = self.entries.saturating_add(1);
         self.set(client_id, self.of(client_id).saturating_add(bytes));
     }
 
-    /// Stops counting a queue entry that was removed.
+    /// Records that an entry was removed from a session's queue. Decrements the entry count and
+    /// subtracts `bytes` from the session's byte total.
     pub(crate) fn take(&mut self, client_id: &str, bytes: u64) {
         self.entries = self.entries.saturating_sub(1);
         self.set(client_id, self.of(client_id).saturating_sub(bytes));

@@ -1,5 +1,5 @@
-//! Queries of the state: single objects, all objects of an owner, one page of search results, and
-//! counts.
+//! Read-only queries on the replicated state: single objects, all objects of an owner, paginated
+//! search results, and counts.
 
 use std::sync::Arc;
 
@@ -19,20 +19,20 @@ use crate::{ClusterSettings, Id, MqttSubscription};
 /// One page of a list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Page<'a, T> {
-    /// Number of objects on all pages together.
+    /// Total number of objects across all pages.
     pub total: usize,
     /// The objects on this page.
     pub items: Vec<&'a T>,
 }
 
-/// The owner of the objects in a list.
+/// A filter that selects objects by the tenant or application they belong to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// All objects, regardless of their owner.
     All,
     /// The objects that belong to this tenant.
     Tenant(Id),
-    /// The objects of an application.
+    /// The objects that belong to this application.
     Application(Id),
 }
 
@@ -63,7 +63,7 @@ fn page<'a, T>(
 
 /// Queries about the cluster and its log.
 impl State {
-    /// The identity of the cluster; `None` before the founding.
+    /// The identity of the cluster; `None` if the cluster has not been founded yet.
     pub const fn cluster(&self) -> Option<&Cluster> {
         self.core.cluster.as_ref()
     }
@@ -73,26 +73,31 @@ impl State {
         self.core.applied
     }
 
-    /// State time: the highest wall-clock time that a leader has written into a log entry. State
-    /// time goes back only through [`crate::Command::SetTimeBack`].
+    /// Returns the cluster's wall-clock time. This is the highest timestamp that any leader has
+    /// written to the Raft log. Only [`crate::Command::SetTimeBack`] can move the replicated wall
+    /// clock backwards.
     pub const fn now(&self) -> clock::WallTime {
         self.core.now
     }
 
-    /// Leader ticks: time in microseconds on the leaders' monotonic clocks since the cluster was
-    /// founded. The state measures durations in leader ticks, because wall clocks can jump.
+    /// Returns the number of microseconds since the cluster was founded. This monotonic time is
+    /// replicated through the Raft log. The current leader advances the cluster's clock by the time
+    /// that has elapsed on its local monotonic clock. The state machine measures durations on the
+    /// monotonic clock, because wall clocks can jump.
     pub const fn ticks(&self) -> u64 {
         self.core.ticks
     }
 
-    /// Leader ticks in microseconds, used to measure the age of data frames. Returns `None` if the
-    /// feature level is below 3.
+    /// Returns the number of microseconds since the cluster was founded. Nodes use the monotonic
+    /// clock to measure the age of data frames. Returns `None` until the cluster is upgraded to
+    /// feature level 3.
     pub fn frame_ticks(&self) -> Option<u64> {
         (self.core.feature_level >= 3).then_some(self.core.ticks)
     }
 
-    /// The feature level of the log. Commands that need a higher feature level must not be proposed
-    /// yet.
+    /// Returns the cluster's feature level, a version number that determines which commands are
+    /// allowed in the Raft log. A node must not propose a newly introduced command until the
+    /// cluster has been upgraded to a feature level that supports the command.
     pub const fn feature_level(&self) -> u32 {
         self.core.feature_level
     }
@@ -102,7 +107,7 @@ impl State {
         self.members.get(&node)
     }
 
-    /// All nodes that the log knows, including removed members.
+    /// All nodes recorded in the replicated state, including removed members.
     pub fn members(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.members.iter().map(|(node, member)| (*node, member))
     }
@@ -112,22 +117,22 @@ impl State {
         self.core.settings.unwrap_or_default()
     }
 
-    /// The nodes that belong to the cluster now, in the order of their raft ids.
+    /// The current members of the cluster, sorted by raft id.
     pub fn live_members(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.members().filter(|(_, member)| member.is_live())
     }
 
-    /// The lowest sequence number of the event log that can still be read.
+    /// The sequence number of the oldest event that is still in the event log.
     pub const fn first_event(&self) -> u64 {
         self.events.first
     }
 
-    /// The sequence number that the next row of the event log will get.
+    /// The sequence number that will be assigned to the next event in the event log.
     pub const fn next_event(&self) -> u64 {
         self.events.next
     }
 
-    /// Rolling SHA-256 over all event rows ever written.
+    /// A cumulative SHA-256 hash of every event that has ever been written to the event log.
     pub const fn event_hash(&self) -> [u8; 32] {
         self.events.hash
     }
@@ -155,8 +160,8 @@ impl State {
         self.index.tenant_names.values().filter_map(|id| self.tenant(*id))
     }
 
-    /// One page of the tenants whose name contains `search`, sorted by name; upper and lower case
-    /// are equal.
+    /// One page of the tenants whose names contain `search`, sorted by name. The search is
+    /// case-insensitive.
     pub fn tenants_page(&self, search: &str, offset: usize, limit: usize) -> Page<'_, Tenant> {
         page(self.tenants(), search, |tenant| &tenant.name, |_| None, offset, limit)
     }
@@ -193,7 +198,8 @@ impl State {
         self.index.user_emails.values().filter_map(|id| self.user(*id))
     }
 
-    /// One page of the users whose login name contains `search`, sorted by login name.
+    /// Finds the users whose login name contains the search string. Returns one page of results,
+    /// sorted by login name.
     pub fn users_page(&self, search: &str, offset: usize, limit: usize) -> Page<'_, User> {
         page(self.users(), search, |user| &user.email, |_| None, offset, limit)
     }
@@ -213,7 +219,8 @@ impl State {
         self.mqtt_accounts.get(name).map(AsRef::as_ref)
     }
 
-    /// The MQTT account with this name, for a caller that keeps it.
+    /// Finds an MQTT account by its name, and returns an `Arc` that can outlive the borrow of the
+    /// state.
     pub fn shared_mqtt_account(&self, name: &str) -> Option<Arc<MqttAccount>> {
         self.mqtt_accounts.get(name).cloned()
     }
@@ -242,14 +249,15 @@ impl State {
         self.applications.values().map(AsRef::as_ref)
     }
 
-    /// The applications of a tenant in the order of their names.
+    /// Returns a tenant's applications, sorted by name.
     pub fn applications_of(&self, tenant: Id) -> impl Iterator<Item = &Application> {
         let names = self.index.application_names.range((tenant, String::new())..);
         let names = names.take_while(move |((owner, _), _)| *owner == tenant);
         names.filter_map(|(_, id)| self.application(*id))
     }
 
-    /// One page of the applications of a tenant whose name contains `search`, sorted by name.
+    /// Searches a tenant's applications for names that contain `search`, and returns one page of
+    /// results, sorted by name.
     pub fn applications_page(
         &self,
         tenant: Id,
@@ -270,8 +278,8 @@ impl State {
         self.device_profiles.get(&id).map(AsRef::as_ref)
     }
 
-    /// Finds a device profile by its name, first among the tenant's own profiles, then among those
-    /// for every tenant.
+    /// Finds a device profile by its name. Searches the tenant's own profiles first, then the
+    /// global profiles.
     pub fn device_profile_named(&self, tenant: Id, name: &str) -> Option<&DeviceProfile> {
         let named = |owner| self.index.profile_names.get(&(owner, name.to_owned()));
         self.device_profile(*named(Some(tenant)).or_else(|| named(None))?)
@@ -293,8 +301,8 @@ impl State {
         names.filter_map(|(_, id)| self.device_profile(*id))
     }
 
-    /// One page of the device profiles that a tenant can use and whose name contains `search`. The
-    /// tenant's own profiles come first.
+    /// Searches the device profiles available to a tenant for names that contain `search`, and
+    /// returns one page of results. The tenant's own profiles come first.
     pub fn device_profiles_page(
         &self,
         tenant: Id,
@@ -352,10 +360,10 @@ impl State {
         self.devices.get(&dev_eui).map(AsRef::as_ref)
     }
 
-    /// The home of a device: the node that handles its frames. The device's home node has the
-    /// newest range of NFCntDown values in the current session. If there is no current session, the
-    /// pending session is used. Returns `None` if no node has downlink counter values for the
-    /// device.
+    /// Returns the device's home node, which is the node responsible for handling the device's
+    /// frames. The home node is the node that most recently reserved NFCntDown values in the
+    /// device's current session. If there is no current session, the pending session is used.
+    /// Returns `None` if no downlink frame counters of the device are reserved for any node.
     pub fn home_of(&self, dev_eui: DevEui) -> Option<NodeId> {
         let device = self.device(dev_eui)?;
         let session = device.session.as_ref().or(device.pending_session.as_ref())?;
@@ -367,7 +375,7 @@ impl State {
         self.devices.values().map(AsRef::as_ref)
     }
 
-    /// Lists all devices, sorted by name: name, identifier and application.
+    /// Returns the name, DevEUI and application of every device, sorted by name.
     pub fn device_names(&self) -> impl DoubleEndedIterator<Item = (&str, DevEui, Id)> {
         let names = self.index.device_names.iter();
         names.map(|((name, dev_eui), application)| (name.as_ref(), *dev_eui, *application))
@@ -382,7 +390,7 @@ impl State {
         names.filter_map(|((_, dev_eui), _)| self.device(*dev_eui))
     }
 
-    /// Number of devices of all tenants.
+    /// Total number of devices across all tenants.
     pub fn device_count(&self) -> usize {
         self.devices.len()
     }
@@ -436,8 +444,8 @@ impl State {
         }
     }
 
-    /// All device sessions with this DevAddr. Several devices can share a DevAddr, and one device
-    /// can have two sessions.
+    /// All device sessions with this DevAddr. Several devices can share a DevAddr. The iterator
+    /// yields a device twice if its current and pending sessions have the same DevAddr.
     pub fn sessions_by_addr(
         &self,
         dev_addr: DevAddr,
@@ -468,8 +476,8 @@ impl State {
         self.client_sessions.values().map(AsRef::as_ref)
     }
 
-    /// Returns the entries in a persistent session's queue whose queue sequence number is at least
-    /// `from`. Entries of deleted event rows are skipped.
+    /// Returns a persistent session's queue entries, starting at sequence number `from`. A queue
+    /// entry is skipped if the event row that it refers to has been deleted.
     pub fn client_queue(
         &self,
         client_id: &str,
@@ -489,7 +497,7 @@ impl State {
         }
     }
 
-    /// A client's message that waits for persistent sessions.
+    /// Looks up a queued MQTT message by its number.
     pub fn message(&self, number: u64) -> Option<&StoredMessage> {
         self.messages.get(&number).map(AsRef::as_ref)
     }
@@ -504,16 +512,18 @@ impl State {
         self.retained.values().map(AsRef::as_ref)
     }
 
-    /// Whether any persistent session subscribes to `topic` at QoS 1 or 2. The result respects
-    /// `no_local`, but not the rights of the session's account. Shared subscriptions count at any
-    /// QoS.
+    /// Whether any persistent session subscribes to `topic` at QoS 1 or 2. This function honours
+    /// the `no_local` subscription option, but does not check whether the session's account is
+    /// allowed to read the topic. A shared subscription that matches `topic` makes this function
+    /// return `true`, whatever the subscription's QoS.
     pub fn is_wanted(&self, topic: &TopicName, publisher: &str) -> bool {
         let wanting = || self.sessions_wanting(topic, publisher);
         !self.index.subscriptions.is_empty() && wanting().values().any(|wanted| wanted.qos > 0)
             || !self.share_groups(topic).is_empty()
     }
 
-    /// Time from the last log entry until the next session expires, in microseconds.
+    /// Returns the microseconds remaining until the next MQTT session expires. The duration is
+    /// measured from the timestamp of the last applied log entry, not from the present moment.
     pub fn next_session_end(&self) -> Option<u64> {
         self.index.session_ends.get_min().map(|(end, _)| end.saturating_sub(self.core.ticks))
     }

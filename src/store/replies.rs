@@ -1,7 +1,9 @@
-//! Records the log's answers, so that a retried request gets the same answer as the first attempt.
+//! Caches the state machine's replies, so that a retried request receives the same reply as the
+//! first attempt.
 //!
-//! Answers about a device's frames are stored with the device. All answers that are not about
-//! frames share one list of limited length.
+//! Each device has its own cache for replies that concern its radio frames (uplinks, join-requests
+//! and downlinks). Replies that do not concern a radio frame are cached in a single list of limited
+//! length.
 
 use std::sync::Arc;
 
@@ -11,8 +13,9 @@ use crate::limits::REPLIES_MAX;
 use crate::{Reply, State};
 
 impl State {
-    /// Returns the recorded answer to `request`, if it is still in the list. The list does not
-    /// contain answers about frames.
+    /// Returns the cached reply to `request`, unless it has been evicted. This method does not find
+    /// replies to uplink, join or downlink commands, because those replies are stored in the
+    /// device's own cache.
     pub fn recorded_reply(&self, request: RequestId) -> Option<&Reply> {
         let number = self.index.replies.get(&request)?;
         self.replies.get(number).map(|(_, reply)| reply.as_ref())

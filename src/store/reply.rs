@@ -1,50 +1,51 @@
-//! The log's answers to commands.
+//! The state machine's replies to commands.
 
 use mac::{JoinReply, NodeId, PlanReply, UplinkReply};
 use minicbor::{Decode, Encode};
 
-/// The answer to one [`crate::Proposal`]. A retry of the same request gets the recorded answer.
+/// The reply to one [`crate::Proposal`]. A retry of the same request receives the cached reply.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Reply {
-    /// The answer to [`crate::Command::AcceptUplink`].
+    /// The reply to [`crate::Command::AcceptUplink`].
     #[n(0)]
     Uplink(#[n(0)] UplinkReply),
-    /// The answer to [`crate::Command::AcceptJoin`].
+    /// The reply to [`crate::Command::AcceptJoin`].
     #[n(1)]
     Join(#[n(0)] JoinReply),
-    /// The answer to [`crate::Command::PlanDownlink`].
+    /// The reply to [`crate::Command::PlanDownlink`].
     #[n(2)]
     Plan(#[n(0)] PlanReply),
     /// The command was applied, and there is nothing else to report.
     #[n(3)]
     Done,
-    /// The answer to [`crate::Command::OpenClientSession`].
+    /// The reply to [`crate::Command::OpenClientSession`].
     #[n(4)]
     ClientSession {
         /// Whether the session existed before this command.
         #[n(0)]
         present: bool,
-        /// The fencing number of the client's new connection. A connection with a lower fencing
-        /// number no longer owns the session.
+        /// The fencing token assigned to the client's new connection. Each new connection receives
+        /// a higher fencing token than all earlier connections. The new connection takes over the
+        /// session from the client's earlier connections.
         #[n(1)]
         fence: u64,
     },
-    /// The answer to [`crate::Command::AdmitMember`]: the raft id of the new member.
+    /// The reply to [`crate::Command::AdmitMember`], which contains the raft id of the new member.
     #[n(6)]
     Admitted(#[n(0)] NodeId),
-    /// The log refused the command, and the state is unchanged.
+    /// The state machine rejected the command, and the state is unchanged.
     #[n(5)]
     Refused(#[n(0)] Refusal),
 }
 
-/// Why the log refused a command.
+/// The reason why the state machine rejected a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum Refusal {
     /// The object does not exist.
     #[n(0)]
     #[error("{0} does not exist")]
     NotFound(#[n(0)] String),
-    /// The object exists already, or another object has the same name.
+    /// The object already exists, or another object has the same name.
     #[n(1)]
     #[error("{0} exists already")]
     AlreadyExists(#[n(0)] String),
@@ -56,11 +57,13 @@ pub enum Refusal {
     #[n(3)]
     #[error("{0}")]
     LimitReached(#[n(0)] String),
-    /// The connection no longer owns its client session.
+    /// The MQTT connection that sent this command no longer owns the persistent session, for
+    /// example because the client has reconnected.
     #[n(4)]
     #[error("another connection owns this session now")]
     Fenced,
-    /// The values in the command are invalid, or contradict each other or the state.
+    /// The command's values are invalid, or they conflict with each other or with the current
+    /// state.
     #[n(5)]
     #[error("{0}")]
     Invalid(#[n(0)] String),

@@ -1,8 +1,12 @@
-//! Decides which topics an MQTT client can use. [`State::mqtt_allows`] is the only judge, for
-//! published, retained, queued and shared messages, and for wills.
+//! Decides which topics an MQTT client is allowed to use. Every topic permission check goes through
+//! [`State::mqtt_allows`]. This covers published, retained, queued and shared messages, as well as
+//! wills.
 //!
-//! The order of the checks: topics that are closed to the client whatever its rules say; the rules
-//! of its account, where the first match wins; the account's scope. Everything else is denied.
+//! A permission check has three steps. First, certain reserved topics are denied regardless of the
+//! account's rules. Next, the account's rules are checked in order. The earliest rule that matches
+//! the topic decides whether access is allowed. If no rule matches, the topic is checked against
+//! the account's scope (all topics, one tenant, one application, or none). Access is denied unless
+//! a rule or the account's scope allows it.
 
 use std::borrow::Cow;
 
@@ -15,25 +19,25 @@ use crate::{ClientSession, Id, State};
 /// Name of the account whose rules apply to clients without a user name.
 pub const ANONYMOUS: &str = "$anonymous";
 
-/// What a client wants to do with a topic.
+/// The operation that a client wants to perform on a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MqttAction {
-    /// Publish a message or a will.
+    /// The client wants to publish a message, or to register a will.
     Publish,
     /// Receive a message.
     Subscribe,
 }
 
-/// One rule of an MQTT account.
+/// One access control rule of an MQTT account.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MqttRule {
-    /// Whether the rule allows or denies.
+    /// `true` if the rule allows access, `false` if it denies access.
     #[n(0)]
     pub allow: bool,
     /// Whether the rule applies to publishing.
     #[n(1)]
     pub publish: bool,
-    /// Whether the rule applies to receiving.
+    /// Whether the rule applies to receiving messages.
     #[n(2)]
     pub subscribe: bool,
     /// A topic filter, in which `%u` stands for the user name and `%c` for the client identifier.
@@ -42,8 +46,9 @@ pub struct MqttRule {
 }
 
 impl MqttRule {
-    /// Returns the rule's filter for one client; `None` if the rule matches no topic of this
-    /// client.
+    /// Returns the rule's filter with `%u` replaced by the user name and `%c` replaced by the
+    /// client identifier. Returns `None` if the substitution is unsafe, for example because the
+    /// client identifier contains a wildcard. The rule is then ignored for this client.
     fn filter_for(&self, user: &str, client_id: &str) -> Option<Cow<'_, str>> {
         if !self.filter.contains('%') {
             return Some(Cow::Borrowed(&self.filter));
@@ -62,19 +67,25 @@ impl MqttRule {
             }
             filter.extend([value, rest]);
         }
-        // A client chooses its own identifier. With the rule `%c/#`, the identifier `application`
-        // would open the events of all tenants.
+        // A client chooses its own identifier. In an access rule's topic filter, `%c` stands for
+        // the client identifier. Suppose that a rule allows `%c/#`, and a client connects with the
+        // identifier `application`. With the client identifier `application`, the filter `%c/#`
+        // would become `application/#`, which matches every tenant's events. Topics that start with
+        // `application` or `$` belong to the server, so a rule is ignored if a placeholder expands
+        // to such a prefix.
         (has_fixed_root || !is_of_the_server(&filter)).then_some(Cow::Owned(filter))
     }
 }
 
-/// Whether a topic or filter lies below `application` or begins with `$`.
+/// Whether a topic or filter is reserved for the server: its first level is `application`, or it
+/// begins with `$`.
 fn is_of_the_server(topic: &str) -> bool {
     topic.starts_with('$') || topic.split('/').next() == Some("application")
 }
 
 impl MqttAccount {
-    /// Returns the rules about an action in their order: whether each allows, and its filter.
+    /// Returns the account's rules that apply to `action`, in order. Each item is a pair of the
+    /// rule's `allow` flag and its topic filter.
     fn rules_for(
         &self,
         client_id: &str,
@@ -87,8 +98,10 @@ impl MqttAccount {
         rules.filter_map(|rule| Some((rule.allow, rule.filter_for(&self.name, client_id)?)))
     }
 
-    /// Whether a subscription can ever bring a message to this client. The broker refuses other
-    /// subscriptions. It still asks [`State::mqtt_allows`] about each message.
+    /// Whether this client is allowed to read at least some of the topics that the filter `wanted`
+    /// matches. The broker rejects a subscription if this function returns `false` for its filter.
+    /// Even for an accepted subscription, the broker checks each message with
+    /// [`State::mqtt_allows`].
     pub fn may_match(&self, client_id: &str, wanted: &TopicFilter) -> bool {
         if self.name == ANONYMOUS && is_of_the_server(wanted.as_str()) {
             return false;
@@ -109,7 +122,9 @@ impl MqttAccount {
         of_scope != Coverage::Nothing
     }
 
-    /// Whether all clients of this account can read the same topics as all clients of `other`.
+    /// Returns `true` only if the two accounts are guaranteed to have the same read permissions.
+    /// Returns `false` if a subscribe rule contains `%u` or `%c`, because these placeholders expand
+    /// differently for each client.
     pub(crate) fn reads_like(&self, other: &Self) -> bool {
         let is_personal = |rule: &MqttRule| rule.subscribe && rule.filter.contains('%');
         (self.scope, &self.rules) == (other.scope, &other.rules)
@@ -123,7 +138,7 @@ pub fn client_id_in<'a>(session: &'a str, account: &str) -> &'a str {
 }
 
 impl State {
-    /// Whether a client can publish or receive a message with this topic name.
+    /// Whether a client is allowed to publish or receive a message with this topic name.
     ///
     /// * `client_id`: the identifier from the client's CONNECT.
     pub fn mqtt_allows(
@@ -134,7 +149,8 @@ impl State {
         topic: &str,
     ) -> bool {
         let publishes = action == MqttAction::Publish;
-        // Only the server publishes events, so applications can trust them.
+        // Only the server is allowed to publish events, so that applications can trust the events
+        // they receive.
         let is_event = || {
             topic.starts_with("application/")
                 && filter_matches("application/+/device/+/event/#", topic)
@@ -150,19 +166,20 @@ impl State {
         }
     }
 
-    /// Whether the client of a persistent session can receive a message with this topic name.
+    /// Whether the client of a persistent session is allowed to receive a message with this topic
+    /// name.
     pub(crate) fn session_reads(&self, session: &ClientSession, topic: &str) -> bool {
         let client_id = client_id_in(&session.client_id, &session.account);
         let account = self.mqtt_account(&session.account);
         account.is_some_and(|one| self.mqtt_allows(one, client_id, MqttAction::Subscribe, topic))
     }
 
-    /// Whether `topic` lies within `scope`.
+    /// Whether `scope` includes `topic`.
     pub(crate) fn scope_allows(&self, scope: MqttScope, topic: &str) -> bool {
         let application = || -> Option<Id> {
             let (id, rest) = topic.strip_prefix("application/")?.split_once('/')?;
-            // Only one spelling of the identifier is valid in a topic: lower case with dashes, as
-            // in events.
+            // In a topic, the application's identifier must be spelled exactly as in events: lower
+            // case, with dashes.
             let parsed: Id = id.parse().ok()?;
             (!rest.is_empty() && parsed.to_string() == id).then_some(parsed)
         };
@@ -184,7 +201,8 @@ mod tests {
     use super::*;
     use crate::model::PasswordHash;
 
-    /// Makes an account with rules for both actions. A filter that begins with `!` is denied.
+    /// Creates an account whose rules apply to both publishing and subscribing. A filter that
+    /// begins with `!` becomes a deny rule.
     fn account(name: &str, scope: MqttScope, filters: &[&str]) -> MqttAccount {
         let rule = |text: &&str| MqttRule {
             allow: !text.starts_with('!'),

@@ -1,7 +1,9 @@
-//! Shared subscriptions: finds the groups that want a message, and one member of each group.
+//! Shared subscriptions: finds the subscription groups that match a message, and picks one
+//! recipient from each group.
 //!
-//! A group consists of the sessions of one tenant that subscribe to the same `$share/NAME/FILTER`.
-//! The accounts without a tenant form groups of their own. Source: MQTT 5.0 §4.8.2.
+//! A subscription group consists of all sessions that belong to the same tenant and subscribe to
+//! the same `$share/NAME/FILTER`. For grouping, all accounts without a tenant are treated as one
+//! tenant. Source: MQTT 5.0 §4.8.2.
 
 use std::collections::BTreeMap;
 
@@ -13,21 +15,22 @@ use crate::index::Index;
 use crate::model::MqttScope;
 use crate::{ClientSession, Id, MemberStatus, MqttSubscription, State};
 
-/// How the member of a group is chosen for a message.
+/// The strategy for choosing which member of a shared subscription group receives a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum ShareStrategy {
-    /// The members take turns.
+    /// The members of the subscription group take turns receiving messages.
     #[default]
     #[n(0)]
     RoundRobin,
-    /// All messages of one topic go to the same member.
+    /// All messages with the same topic go to the same subscriber.
     #[n(1)]
     HashTopic,
-    /// All messages of one publisher, and all events of one device, go to the same member.
+    /// All messages from the same publisher go to the same subscriber. For a device event, the
+    /// device is treated as the publisher.
     #[n(2)]
     HashClientId,
-    /// All messages go to the member with the oldest connection.
+    /// All messages go to the subscriber with the oldest connection.
     #[n(3)]
     Sticky,
 }
@@ -37,7 +40,7 @@ impl ShareStrategy {
     pub const ALL: [Self; 4] =
         [Self::RoundRobin, Self::HashTopic, Self::HashClientId, Self::Sticky];
 
-    /// The name of the strategy in the API.
+    /// Returns the name that the API uses for this strategy, such as `round_robin`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::RoundRobin => "round_robin",
@@ -47,10 +50,13 @@ impl ShareStrategy {
         }
     }
 
-    /// Chooses one of `members`; `None` if there is none.
+    /// Chooses the recipient from `members`. Returns `None` if `members` is empty.
     ///
-    /// * `publisher`: session name of the publisher; empty for a message of the server.
-    /// * `turn`: tells when a member was last chosen. A lower number means an earlier time.
+    /// * `publisher`: the publisher's session name, or an empty string if the server published the
+    ///   message.
+    /// * `turn`: a callback that takes a subscriber and returns the sequence number of that
+    ///   subscriber's most recent message. Round robin uses this sequence number to pick the
+    ///   subscriber that has waited longest for a message.
     pub fn choose<'a>(
         self,
         members: impl Iterator<Item = &'a ClientSession>,
@@ -64,24 +70,25 @@ impl ShareStrategy {
             Self::HashClientId if publisher.is_empty() => topic.split("/event/").next()?,
             Self::HashClientId => publisher,
         };
-        // With rendezvous hashing, a member that comes or goes moves only its own keys.
+        // Use rendezvous hashing, so that most keys still map to the same subscriber after a
+        // subscriber joins or leaves the group.
         members.max_by_key(|one| -> [u8; 32] {
             Sha256::new().chain_update(key).chain_update(&one.client_id).finalize().into()
         })
     }
 }
 
-/// The members of one group that can read a certain topic.
+/// The members of one shared subscription group that are allowed to read a given topic.
 #[derive(Debug)]
 pub struct ShareGroup<'a> {
-    /// The subscription of the members, in the form `$share/NAME/FILTER`.
+    /// The group's shared subscription, in the form `$share/NAME/FILTER`.
     pub share: String,
-    /// The members, connected or not.
+    /// The sessions in the group, whether or not their clients are connected.
     pub members: Vec<&'a ClientSession>,
 }
 
 impl Index {
-    /// Adds a subscription of a session, shared or not.
+    /// Adds a session's subscription to the index. Handles both shared and ordinary subscriptions.
     pub(crate) fn subscribed(&mut self, client_id: &str, wanted: &MqttSubscription) {
         let Ok(Subscription { group, filter }) = wanted.filter.parse() else { return };
         match group {
@@ -90,7 +97,8 @@ impl Index {
         }
     }
 
-    /// Removes a subscription of a session, shared or not.
+    /// Removes a session's subscription from the index. Handles both shared and ordinary
+    /// subscriptions.
     pub(crate) fn unsubscribed(&mut self, client_id: &str, text: &str) {
         let Ok(Subscription { group, filter }) = text.parse() else { return };
         match group {
@@ -100,13 +108,14 @@ impl Index {
     }
 }
 
-/// Names a member of a group in the index. No subscription contains U+0000.
+/// Builds the key that identifies one subscriber in the index of shared subscriptions. U+0000 is
+/// safe as the separator, because no subscription filter can contain it.
 fn member_key(share: &str, client_id: &str) -> String {
     format!("{share}\0{client_id}")
 }
 
 impl State {
-    /// Returns the groups that want a message with this topic.
+    /// Returns the shared subscription groups whose filter matches this topic.
     pub fn share_groups(&self, topic: &TopicName) -> Vec<ShareGroup<'_>> {
         if self.index.shares.is_empty() {
             return Vec::new();
@@ -125,7 +134,7 @@ impl State {
             .collect()
     }
 
-    /// Returns how the members of groups are chosen in this cluster.
+    /// Returns the cluster's strategy for choosing a recipient within a shared subscription group.
     pub fn share_strategy(&self) -> ShareStrategy {
         self.cluster_settings().share_strategy.unwrap_or_default()
     }
@@ -138,7 +147,8 @@ impl State {
         }
     }
 
-    /// Whether the client of a session is connected to a node that is not away.
+    /// Whether the session's client is connected to a live node. A node is considered live unless
+    /// its status is `Down` or `Cleaned`.
     pub fn is_present(&self, session: &ClientSession) -> bool {
         let member = session.node.and_then(|node| self.member(node));
         member.is_some_and(|one| !matches!(one.status, MemberStatus::Down | MemberStatus::Cleaned))

@@ -1,10 +1,11 @@
-//! Writes the state as a sequence of pieces, and restores the state from them. The state hash is
-//! computed over the bytes of the snapshot.
+//! Writes snapshots of the replicated state in chunks, and restores the state from those chunks.
+//! The state hash is computed over the bytes of the snapshot.
 //!
-//! A piece contains complete records, and each record is `[section, value]` in CBOR. The order of
-//! the sections and of their values is fixed. Equal states therefore have equal bytes. The last
-//! record is the SHA-256 of all records before it. A snapshot with missing or repeated pieces is
-//! therefore refused. Snapshots do not contain the rows of the event log, which nodes copy
+//! Each snapshot chunk contains only whole records, and each record is a CBOR array
+//! `[section, value]`. Sections, and the values within each section, are always written in the same
+//! order. Equal states therefore produce identical snapshots. The last record holds the SHA-256
+//! hash of all preceding records. A snapshot with missing or duplicated chunks fails this hash
+//! check and is rejected. Snapshots do not contain the rows of the event log, which nodes copy
 //! separately.
 
 use core::ops::Bound;
@@ -28,13 +29,14 @@ use crate::model::{
 use crate::state::{Core, RetiredNumbers};
 use crate::{Id, MqttWill, Reply, State, codec};
 
-/// Minimum size in bytes of each snapshot piece except the last one.
+/// Minimum size in bytes of every snapshot chunk except the last one.
 pub const PIECE_BYTES: usize = 256 << 10;
 
-/// Version of the snapshot format, which the first record contains.
+/// Version of the snapshot format. The first record of every snapshot contains this version.
 const VERSION: u8 = 1;
 
-/// How much of the snapshot has been written: the current section, and the last key written in it.
+/// The current write position in the snapshot: the section, and the last key written in that
+/// section.
 #[derive(Clone, Debug)]
 enum Place {
     Header,
@@ -58,7 +60,8 @@ enum Place {
     Done,
 }
 
-/// Numbers of the sections in a snapshot. The number of a removed section is never used again.
+/// The numeric tags that identify the sections of a snapshot. If a section is ever removed from the
+/// snapshot format, its tag is never reused.
 mod section {
     pub(super) const HEADER: u8 = 0;
     pub(super) const MEMBER: u8 = 1;
@@ -80,8 +83,8 @@ mod section {
     pub(super) const END: u8 = 255;
 }
 
-/// Iterator over the snapshot pieces of one state. The iterator has its own cheap clone of the
-/// state, so the node can go on applying log entries.
+/// An iterator over the chunks of a snapshot. The iterator holds its own cheap clone of the state,
+/// so the node can keep applying log entries.
 #[derive(Clone, Debug)]
 pub struct SnapshotReader {
     state: State,
@@ -96,7 +99,8 @@ fn record<T: Encode<()>>(section: u8, value: &T, out: &mut Vec<u8>) {
     codec::write(value, out);
 }
 
-/// A snapshot piece that is being written, and the size in bytes at which it is full.
+/// A buffer for one snapshot chunk. The chunk is considered full when it reaches a given size in
+/// bytes.
 struct Piece {
     bytes: Vec<u8>,
     full: usize,
@@ -108,10 +112,11 @@ impl Piece {
     }
 }
 
-/// Writes values of `map` in the order of their keys until the piece is full. Begins with the first
-/// key above `after`.
+/// Writes the entries of `map` to the snapshot chunk `piece` in key order, until the chunk is full.
+/// Starts with the first key that is greater than `after`.
 ///
-/// * Returns the last key that was written, or `None` if no value of `map` is left to write.
+/// * If the chunk fills up, returns the last key that was written. If the end of the map is reached
+///   before the chunk is full, returns `None`.
 fn fill<K: Ord + Clone, V>(
     map: &OrdMap<K, V>,
     after: Option<K>,
@@ -128,8 +133,8 @@ fn fill<K: Ord + Clone, V>(
     None
 }
 
-/// Writes the values of `map` in the order of their keys until the piece is full. The map keys are
-/// not written, because each value contains its own key.
+/// Appends the map's values to the snapshot chunk in key order, until the chunk is full. The map
+/// keys are not written, because each value contains its own key.
 fn fill_values<K: Ord + Clone, V: Encode<()>>(
     map: &OrdMap<K, Arc<V>>,
     after: Option<K>,
@@ -139,7 +144,8 @@ fn fill_values<K: Ord + Clone, V: Encode<()>>(
     fill(map, after, piece, |_, value, out| record(section, value.as_ref(), out))
 }
 
-/// Writes the keys and values of `map` in the order of the keys until the piece is full.
+/// Writes the key-value pairs of `map` to the snapshot chunk `piece` in key order, until the chunk
+/// is full.
 fn fill_pairs<K: Ord + Clone + Encode<()>, V: Encode<()>>(
     map: &OrdMap<K, V>,
     after: Option<K>,
@@ -150,7 +156,7 @@ fn fill_pairs<K: Ord + Clone + Encode<()>, V: Encode<()>>(
 }
 
 impl SnapshotReader {
-    /// Returns the next snapshot piece; `None` after the last one.
+    /// Returns the next snapshot chunk, or `None` if all chunks have been returned.
     pub fn next_piece(&mut self) -> Option<Vec<u8>> {
         let mut piece = Piece { bytes: Vec::new(), full: self.piece_bytes };
         while !piece.is_full() {
@@ -170,15 +176,16 @@ impl SnapshotReader {
         Some(piece.bytes)
     }
 
-    /// Sets the minimum size of a snapshot piece. The default is [`PIECE_BYTES`].
+    /// Sets the minimum size of a snapshot chunk. The default is [`PIECE_BYTES`].
     ///
-    /// * `bytes`: 1 to [`PIECE_BYTES`]. Values outside of this range are clamped.
+    /// * `bytes`: the chunk size, from 1 to [`PIECE_BYTES`]. Values outside this range are clamped.
     #[must_use]
     pub fn in_pieces_of(self, bytes: usize) -> Self {
         Self { piece_bytes: bytes.clamp(1, PIECE_BYTES), ..self }
     }
 
-    /// Writes records of the current section until the section is complete or the piece is full.
+    /// Appends records to the snapshot chunk `piece`. Stops when the chunk is full, or at the end
+    /// of the current snapshot section (such as users or devices).
     #[expect(clippy::too_many_lines, reason = "one arm a section")]
     fn write_some(&self, piece: &mut Piece) -> Place {
         let state = &self.state;
@@ -273,25 +280,25 @@ impl Iterator for SnapshotReader {
     }
 }
 
-/// Why a state cannot be restored from a snapshot.
+/// The error for a snapshot that cannot be restored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// A piece of the snapshot is much longer than any piece that Tern writes.
+    /// A snapshot chunk is longer than any valid chunk can be.
     #[error("a piece of {bytes} bytes is too long")]
     TooLong {
-        /// Length of the piece in bytes.
+        /// Length of the chunk in bytes.
         bytes: usize,
     },
     /// The snapshot is damaged, or was written by a newer version of Tern.
     #[error("the snapshot holds what this binary does not know ({0}): upgrade this node")]
     Unknown(String),
-    /// The records of the snapshot are not in the order of their sections.
+    /// A record in the snapshot violates the fixed order of the snapshot's sections.
     #[error("section {section} of the snapshot is out of place")]
     OutOfPlace {
-        /// Number of the section to which the misplaced record belongs.
+        /// The numeric tag of the snapshot section that appeared out of order.
         section: u8,
     },
-    /// Pieces of the snapshot are missing, repeated or damaged.
+    /// Some snapshot chunks are missing, duplicated or damaged.
     #[error("the snapshot is not whole")]
     NotWhole,
 }
@@ -300,12 +307,14 @@ fn unknown(error: impl core::fmt::Display) -> SnapshotError {
     SnapshotError::Unknown(error.to_string())
 }
 
-/// Restores a state from the pieces of a snapshot, in their original order.
+/// Restores a state from the chunks of a snapshot. The chunks must be supplied in their original
+/// order.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotBuilder {
     state: State,
     hasher: Sha256,
-    /// The section of the last record that was read; `None` before the first record.
+    /// The snapshot section that is currently being read; `None` until the first record has been
+    /// read.
     section: Option<u8>,
 }
 
@@ -316,7 +325,7 @@ impl SnapshotBuilder {
         Self::default()
     }
 
-    /// Reads the next piece of the snapshot.
+    /// Reads the next chunk of the snapshot.
     ///
     /// * Errors: [`SnapshotError`]. The builder must not be used after an error.
     pub fn feed(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
@@ -440,9 +449,10 @@ impl SnapshotBuilder {
         Ok(())
     }
 
-    /// Returns the restored state after the last piece was read. Checks that the restored state has
-    /// the same encoding as the snapshot. If the two encodings differ, this version of Tern has
-    /// skipped an unknown field.
+    /// Returns the restored state. Call this after the last chunk has been read. Re-encodes the
+    /// restored state and checks that the result matches the original snapshot. If re-encoding
+    /// gives different bytes, the snapshot contained an unknown field, which was lost during
+    /// decoding.
     ///
     /// * Errors: [`SnapshotError::NotWhole`], [`SnapshotError::Unknown`].
     pub fn finish(mut self) -> Result<State, SnapshotError> {
@@ -459,7 +469,7 @@ impl SnapshotBuilder {
 }
 
 impl Index {
-    /// Computes the index of a restored state.
+    /// Builds the lookup indexes for a state that was restored from a snapshot.
     fn of(state: &State) -> Self {
         let mut index = Self::default();
         state.tenants.values().for_each(|tenant| index.tenant_added(tenant));
@@ -491,8 +501,8 @@ impl Index {
 }
 
 impl State {
-    /// Returns the snapshot of the present state as an iterator over its pieces. This call is
-    /// cheap, and later changes of the state do not affect the snapshot.
+    /// Returns a snapshot of the current state, as an iterator over its chunks. This call is cheap,
+    /// and later changes to the state do not affect the snapshot.
     #[must_use]
     pub fn snapshot(&self) -> SnapshotReader {
         let state = Self { index: Index::default(), ..self.clone() };
@@ -504,9 +514,10 @@ impl State {
         }
     }
 
-    /// SHA-256 over the encoding of the state. Two nodes that have applied the same log entries
-    /// compute the same hash. The call encodes the whole state, which takes about 0.1 s for 100,000
-    /// devices, so use it on a clone.
+    /// The SHA-256 hash of the encoded state. Two nodes that have applied the same log entries
+    /// compute the same hash. This method encodes the whole state, which takes about 0.1 s for
+    /// 100,000 devices. Hash a clone of the state, so that the node can keep applying log entries
+    /// in the meantime.
     #[must_use]
     pub fn state_hash(&self) -> [u8; 32] {
         let mut reader = self.snapshot();

@@ -22,72 +22,85 @@ use crate::{Id, MqttWill, Reply};
 /// The identity of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Cluster {
-    /// The cluster's identifier, drawn by the founder.
+    /// The cluster's identifier, generated at random by the founding node.
     #[n(0)]
     pub id: Id,
     /// The cluster's name.
     #[n(1)]
     pub name: String,
-    /// The cluster from whose data this cluster was made; `None` for a cluster that started empty.
+    /// After a restore or recovery, this is the old cluster that the data came from. This is `None`
+    /// if the cluster is not the result of a restore or recovery.
     #[n(2)]
     pub parent: Option<Parent>,
 }
 
-/// A cluster from whose data another cluster was restored or recovered.
+/// The old cluster from which this cluster was restored or recovered.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Parent {
-    /// Identifier of the parent cluster.
+    /// Identifier of the original cluster.
     #[n(0)]
     pub id: Id,
-    /// Key, name and address of each node in the parent cluster.
+    /// The public key, name and address of each node that belonged to the old cluster.
     #[n(1)]
     pub nodes: Vec<Nameplate>,
 }
 
-/// All values of the state that are not in a map.
+/// The single-valued fields of the replicated state, such as clocks, counters and settings. The
+/// maps of devices, users and other objects are separate fields of `State`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Core {
     /// Log index of the last applied entry.
     #[n(0)]
     pub(crate) applied: u64,
-    /// State time: the highest wall-clock time that a leader has written into a log entry. State
-    /// time goes back only through [`crate::Command::SetTimeBack`].
+    /// The cluster's wall-clock time. This is the highest timestamp that any leader has written to
+    /// the Raft log. Only [`crate::Command::SetTimeBack`] can move the replicated wall clock
+    /// backwards.
     #[n(1)]
     pub(crate) now: WallTime,
-    /// Leader ticks: time in microseconds on the leaders' monotonic clocks since the cluster was
-    /// founded.
+    /// The cluster's monotonic clock, in microseconds since the cluster was founded. The current
+    /// leader advances the cluster's clock by the time that has elapsed on its local monotonic
+    /// clock.
     #[n(2)]
     pub(crate) ticks: u64,
-    /// The identity of the cluster; `None` before the founding.
+    /// The identity of the cluster; `None` if the cluster has not been founded yet.
     #[n(3)]
     pub(crate) cluster: Option<Cluster>,
-    /// The feature level of the cluster. Commands that need a higher feature level must not be
-    /// proposed yet.
+    /// The cluster's feature level, a version number that determines which commands are allowed in
+    /// the Raft log. A node must not propose a newly introduced command until the cluster has been
+    /// upgraded to a feature level that supports the command.
     #[n(4)]
     pub(crate) feature_level: u32,
-    /// The fencing number of the newest MQTT connection with a persistent session.
+    /// The last fencing token that was issued. An MQTT connection receives a new fencing token when
+    /// it opens a persistent session.
     #[n(5)]
     pub(crate) last_fence: u64,
-    /// The number of the newest stored MQTT message.
+    /// The sequence number of the most recently stored MQTT message.
     #[n(6)]
     pub(crate) last_message: u64,
-    /// The number of the newest answer in the list of recorded answers.
+    /// The sequence number of the most recently cached reply. Replies are cached so that retried
+    /// requests can be answered.
     #[n(7)]
     pub(crate) last_reply: u64,
-    /// The highest session epoch that any deleted device has had. The first session epoch of a new
-    /// device is higher than this value. If a device is deleted and created again, its events
-    /// therefore get new identifiers.
+    /// Each session of a device is identified by a number, its epoch. This field is at least as
+    /// high as the last session number (epoch) of every deleted device. A new device's session
+    /// epochs start above this value, so a device that is deleted and created again never reuses an
+    /// epoch. Event identifiers are derived from the session's epoch, so reusing an epoch would
+    /// produce duplicate identifiers.
     #[n(8)]
     pub(crate) epoch_floor: SessionEpoch,
-    /// The first JoinNonce of a device that gets new root keys. This JoinNonce is higher than every
-    /// JoinNonce that was used with deleted root keys.
+    /// The initial JoinNonce for a device that is given new root keys. When root keys are deleted,
+    /// the initial JoinNonce is raised above every JoinNonce used with those keys, so that none is
+    /// reused.
     #[n(9)]
     pub(crate) join_nonce_floor: JoinNonce,
-    /// State time of the newest copied data folder with which a node has continued; `None` if there
-    /// was none. See [`crate::Command::SkipNumbers`].
+    /// If a node has booted from a copied data folder, this is the time at which the folder was
+    /// copied. Tern estimates when a data folder was copied from the last cluster timestamp saved
+    /// in the folder. If nodes have booted from several copied data folders, this field records
+    /// when the newest copy was made. The field is `None` if no node has ever booted from a copied
+    /// data folder. See [`crate::Command::SkipNumbers`].
     #[n(10)]
     pub(crate) copied_at: Option<WallTime>,
-    /// The settings of the cluster; `None` if an operator has never changed them.
+    /// The cluster-wide settings; `None` if no operator has ever changed them.
     #[n(11)]
     pub(crate) settings: Option<ClusterSettings>,
     /// See [`State::dissolved_into`].
@@ -95,26 +108,29 @@ pub(crate) struct Core {
     pub(crate) dissolved_into: Option<String>,
 }
 
-/// The downlink counters of a session that has ended. The counters are kept, because a later
-/// session might use the same keys.
+/// The downlink frame counters of a session that has ended. The counters are saved because a later
+/// session might use the same keys, and must then not reuse a counter value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RetiredNumbers {
-    /// The next NFCntDown to grant.
+    /// The lowest unreserved NFCntDown value. Any lower NFCntDown value might already have been
+    /// used in a downlink.
     #[n(0)]
     pub(crate) n_next: u32,
-    /// Epoch of the last grant of NFCntDown values.
+    /// The ownership epoch of the NFCntDown counter. It increases whenever a different node takes
+    /// over the counter.
     #[n(1)]
     pub(crate) n_epoch: u32,
-    /// The next AFCntDown to grant.
+    /// The first AFCntDown value that has not yet been reserved for any cluster node.
     #[n(2)]
     pub(crate) a_next: u32,
-    /// Epoch of the last grant of AFCntDown values.
+    /// The ownership epoch of the AFCntDown counter. It increases whenever a different node takes
+    /// over the counter.
     #[n(3)]
     pub(crate) a_epoch: u32,
 }
 
-/// The replicated state: everything that the log has decided. Only [`Self::apply`] changes the
-/// state.
+/// The replicated state, which is the result of applying the committed Raft log entries. Only
+/// [`Self::apply`] changes the state.
 #[derive(Clone, Debug, Default)]
 pub struct State {
     pub(crate) core: Core,
@@ -133,10 +149,10 @@ pub struct State {
     pub(crate) messages: OrdMap<u64, Arc<StoredMessage>>,
     pub(crate) retained: OrdMap<String, Arc<Retained>>,
     pub(crate) wills: OrdMap<String, Arc<MqttWill>>,
-    /// Recorded answers for retries, oldest first.
+    /// Replies that are cached for retried requests, oldest first.
     pub(crate) replies: OrdMap<u64, (RequestId, Arc<Reply>)>,
     pub(crate) events: EventLog,
-    /// Indexes that are computed from the other fields.
+    /// Lookup indexes that are derived from the other fields.
     pub(crate) index: Index,
 }
 

@@ -1,7 +1,8 @@
 //! Finds the persistent sessions that subscribe to a topic, using a trie whose edges are the levels
-//! of topic filters. The trie's maps share their structure with clones, so a clone of the state is
-//! cheap. The trie is computed from the subscriptions in the replicated sessions. Cluster members
-//! can number the nodes of the trie differently, but they all find the same sessions.
+//! of topic filters. The trie's maps use structural sharing, so cloning the state is cheap. The
+//! trie is derived from the subscriptions in the replicated sessions. Each cluster member builds
+//! its own trie, so the trie's internal IDs can differ between members. These IDs do not affect the
+//! result of a search.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use crate::{MqttSubscription, State};
 /// map key is the client identifier.
 pub(crate) type Matching = BTreeMap<String, Interest>;
 
-/// The number of a node in the trie; 0 for the root.
+/// The identifier of a trie node. The trie's root node has the identifier 0.
 type Node = u64;
 
 /// One subscription, as the trie stores it.
@@ -23,7 +24,7 @@ type Node = u64;
 pub(crate) struct Wanted {
     /// QoS, 0..=2.
     pub(crate) qos: u8,
-    /// Whether to leave out messages that the client itself has published.
+    /// If `true`, the client does not receive its own messages through this subscription.
     pub(crate) no_local: bool,
     /// Whether delivered messages keep the retain flag that their publisher set.
     retain_as_published: bool,
@@ -31,12 +32,13 @@ pub(crate) struct Wanted {
     identifier: Option<u32>,
 }
 
-/// The combined options of all subscriptions of one session that match a topic.
+/// The merged subscription options for one session and one topic. Several of the session's
+/// subscriptions can match the same topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Interest {
     /// The highest QoS of the matching subscriptions, 0..=2.
     pub(crate) qos: u8,
-    /// Whether at least one matching subscription keeps the retain flag that the publisher set.
+    /// Whether at least one matching subscription has the Retain As Published option.
     pub(crate) retain_as_published: bool,
     /// Identifiers of the matching subscriptions, in ascending order.
     pub(crate) identifiers: BTreeSet<u32>,
@@ -45,8 +47,8 @@ pub(crate) struct Interest {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Subscriptions {
     children: OrdMap<(Node, String), Node>,
-    /// For each trie node: its parent, its filter level, and the total number of its children and
-    /// subscribers.
+    /// For each node of the trie, holds the parent, the topic filter segment and a reference count.
+    /// The reference count is the trie node's number of children plus its number of subscribers.
     nodes: OrdMap<Node, (Node, String, u32)>,
     subscribers: OrdMap<(Node, String), Wanted>,
     last: Node,
@@ -54,7 +56,7 @@ pub(crate) struct Subscriptions {
 
 impl State {
     /// Returns the persistent sessions that subscribe to `topic`. Each session occurs only once in
-    /// the result. At feature level [`LOOKUP_LEVEL`] and above, a search visits at most
+    /// the result. At feature level [`LOOKUP_LEVEL`] or higher, the search visits at most
     /// [`LOOKUP_BUDGET`] trie nodes.
     ///
     /// * `publisher`: the client that published the message. The publisher's own subscriptions with
@@ -127,10 +129,12 @@ impl Subscriptions {
 
     /// Finds the subscriptions that match `topic`.
     ///
-    /// * `budget`: maximum number of trie nodes to visit. If the budget is too small, the search
-    ///   misses some subscriptions with a wildcard. All cluster members must miss the same
-    ///   subscriptions, so they must search in the same order. A change of the search order
-    ///   therefore needs a new feature level.
+    /// * `budget`: maximum number of trie nodes to visit. If the search reaches this limit, it
+    ///   stops early and might miss some wildcard subscriptions. Even when the search stops early,
+    ///   every cluster member must find the same subscriptions, or the replicas would diverge. All
+    ///   members must therefore traverse the trie in the same order. The traversal order can change
+    ///   only through a cluster-wide upgrade (a new feature level), so that all members switch
+    ///   together.
     pub(crate) fn matching(&self, topic: &TopicName, publisher: &str, budget: usize) -> Matching {
         let levels: Vec<&str> = topic.levels().collect();
         let mut found = BTreeMap::new();
@@ -147,8 +151,11 @@ impl Subscriptions {
                 continue;
             };
             let one = child("+").filter(|_| !hidden);
-            // The search continues with the last element of `open`. The last element is a child
-            // without a wildcard, so filters without wildcards are always found.
+            // The trie nodes to visit are kept on a stack (`open`), so the last one pushed is
+            // visited next. Push the wildcard (`+`) child first and the literal child last. The
+            // search then descends into the literal child before the wildcard child. Filters
+            // without wildcards are therefore found first, before the search can hit its limit on
+            // visited nodes.
             open.extend(one.into_iter().chain(child(level)).map(|next| (next, depth + 1)));
         }
         found
@@ -213,8 +220,10 @@ mod tests {
 
     #[test]
     fn a_budget_ends_a_search_at_the_same_place_on_every_member() {
-        // Each filter has sixteen levels. The first eleven levels are `a` or `+`, and at most eight
-        // of them are `+`. A search that finds all these filters visits 13,921 trie nodes.
+        // Each topic filter in this test has sixteen levels. A filter starts with eleven levels
+        // that are each `a` or `+`, and ends with five levels that are all `a`. The test generates
+        // every such filter that has at most eight wildcards. Finding every filter would require
+        // visiting 13,921 trie nodes, which exceeds the search limit.
         let filters = (0..1_u32 << 11).filter(|bits| bits.count_ones() <= 8).map(|bits| {
             let level = |at: u32| if bits >> at & 1 == 0 { "a" } else { "+" };
             (0..16).map(level).collect::<Vec<_>>().join("/")

@@ -1,13 +1,16 @@
-//! Answers data uplinks. The node can answer an uplink with nothing, an empty frame, a planned
-//! frame, or a repetition of an earlier answer. An empty frame needs no decision of the log,
-//! because the node uses a downlink counter value that was granted earlier.
+//! Builds and sends the downlinks that respond to data uplinks. Not every uplink needs a response.
+//! A response is a bare acknowledgement, a repeat of an earlier downlink, or a new downlink with
+//! contents chosen by the replicated state machine. A bare acknowledgement is an ACK without a
+//! payload or MAC requests. The node takes the ACK's frame counter from a range reserved in
+//! advance, so it need not wait for a Raft commit.
 //!
-//! LoRaWAN uses the frame counter to encrypt a downlink. Two different downlinks must therefore
-//! never have the same counter value. The node builds the answer to an uplink only once. If the
-//! device repeats the uplink, the node sends the same answer again. Before the home node sends an
-//! empty acknowledgement, it looks for queue items and MAC requests in its copy of the replicated
-//! state. Without this check, the home node would never send queue items or MAC requests to a
-//! device that sends only confirmed uplinks.
+//! LoRaWAN uses the frame counter as an input to a downlink's encryption. To keep the encryption
+//! secure, two different downlinks must never share a frame counter. The node builds the response
+//! to each uplink only once. If the device retransmits the uplink, the node resends the same
+//! response. Before sending just an ACK, the node checks whether any downlinks or MAC requests are
+//! waiting for the device. The check reads the node's own copy of the replicated state. Without
+//! this check, a device that sends only confirmed uplinks would receive only ACKs, and never its
+//! queued downlinks or MAC requests.
 
 use bytes::Bytes;
 use clock::{Duration, Instant, Now, WallTime};
@@ -34,12 +37,13 @@ const ANSWERS_LEN_MAX: usize = lorawan::F_OPTS_LEN_MAX;
 /// Length of a data frame without port and payload, in bytes: header, address, counter and MIC.
 const EMPTY_FRAME_LEN: usize = 12;
 
-/// A frame that arrives again within this time after its acceptance is a late copy. After this
-/// time, another reception of the frame means that the device has repeated it.
+/// A duplicate that arrives within this time after a frame was accepted is treated as a delayed
+/// copy of the same transmission. If a duplicate arrives after `COPY_WINDOW` has elapsed, the node
+/// assumes that the device has retransmitted the frame.
 const COPY_WINDOW: Duration = Duration::from_secs(1);
-/// Maximum time that the node waits for the end of an answer's transmission. The wait begins at the
-/// last moment when the node can still ask a gateway to send the answer. If a gateway does not
-/// respond, the node has time to try the next one.
+/// How long the node waits to learn whether a downlink was sent. The timeout starts at the deadline
+/// for passing the downlink to a gateway. This timeout is long enough for the node to try the next
+/// gateway if one gateway does not respond.
 const SENDING_ENDS: Duration = Duration::from_secs(2);
 
 /// The data that this node needs to answer an uplink.
@@ -47,7 +51,8 @@ pub(super) struct Question<'a> {
     view: SessionView<'a>,
     windows: Vec<Window>,
     pub(super) answers: Answers,
-    /// Whether the device must get a downlink even if the log plans no content.
+    /// Whether the uplink requires a downlink even if there are no MAC requests or queued items to
+    /// send.
     pub(super) due: bool,
     pub(super) latest: Instant,
 }
@@ -60,8 +65,9 @@ impl Question<'_> {
 }
 
 impl Mac {
-    /// Answers an uplink that the log has accepted. If the answer needs a decision of the log, the
-    /// node first asks the log for a plan.
+    /// Responds to an uplink that the cluster has accepted. If the downlink would change the
+    /// replicated state, the node first proposes a `PlanDownlink` and waits until the cluster
+    /// commits it.
     pub(super) fn answer(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         let Some(question) = self.question(devices, flow) else { return self.done(now, flow) };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
@@ -93,8 +99,9 @@ impl Mac {
         self.ask_plan(flow, ask, question.latest);
     }
 
-    /// Answers a repeated uplink that the log has accepted before. The device gets the same bytes
-    /// again or, if the node no longer has them, an empty frame.
+    /// Responds to a retransmission of an uplink that the cluster has already accepted. The node
+    /// resends its cached response byte for byte. If the response is no longer cached, the node
+    /// builds a new downlink without a payload.
     pub(super) fn answer_again(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         let Some(question) = self.asked_again(devices, flow) else { return self.done(now, flow) };
         let Body::Data(body) = &mut flow.body else { return self.done(now, flow) };
@@ -121,7 +128,8 @@ impl Mac {
         if !answered {
             return self.done(now, flow);
         }
-        // The log may have accepted a frame although its copy still waits on this node's disk.
+        // Check `is_accepted` too, because a frame can remain in this node's disk buffer after the
+        // cluster has accepted it.
         if repeat.is_none() && !is_accepted && self.hold.get(&name).is_some() {
             let request = self.draw_request();
             return self.answer_kept(now, devices, flow, request, false);
@@ -154,7 +162,8 @@ impl Mac {
         }
     }
 
-    /// Handles the log's plan for the content of a downlink.
+    /// Continues processing an uplink after the cluster has replied to this node's `PlanDownlink`
+    /// proposal. The reply specifies what the downlink should contain.
     pub fn handle_plan_reply(
         &mut self,
         now: Now,
@@ -191,7 +200,7 @@ impl Mac {
         self.flows.put(id, flow);
     }
 
-    /// Builds and sends the downlink that the log has planned.
+    /// Builds and sends a downlink with the contents that the replicated state machine chose.
     fn planned(
         &mut self,
         now: Now,
@@ -217,10 +226,10 @@ impl Mac {
         }
     }
 
-    /// Builds a downlink with the next unused counter value, and sends it. The node writes the
-    /// counter value to the disk before it sends the downlink.
+    /// Builds a downlink with the next unused frame counter, and sends it. Before sending, the node
+    /// writes to disk that the frame counter has been used.
     ///
-    /// * Returns false if this node has no downlink counter value left.
+    /// * Returns false if this node has no reserved downlink frame counters left for the device.
     pub(super) fn compose(
         &mut self,
         now: Now,
@@ -260,7 +269,7 @@ impl Mac {
         true
     }
 
-    /// Sends a data frame in the receive windows of the uplink that it answers.
+    /// Sends a data downlink in one of the receive windows that follow the device's uplink.
     fn send_data(
         &mut self,
         now: Now,
@@ -281,10 +290,10 @@ impl Mac {
         self.send_answer(now, flow, outgoing);
     }
 
-    /// Sends the answer to a frame that this node is handling. The frame is done when a gateway has
-    /// accepted the answer or all gateways have refused it.
+    /// Sends the response to an uplink. Processing of the uplink ends when one gateway accepts the
+    /// downlink or all gateways have rejected it.
     ///
-    /// * `outgoing`: the answer, or the reason why the device gets none.
+    /// * `outgoing`: the downlink to send, or the reason why no downlink can be sent.
     pub(super) fn send_answer(
         &mut self,
         now: Now,
@@ -305,7 +314,8 @@ impl Mac {
         flow.deadline = latest.max(now.instant) + SENDING_ENDS;
     }
 
-    /// Marks a frame as finished after its answer was sent or given up.
+    /// Marks an uplink as fully processed after the node has either sent its response or given up
+    /// on sending it.
     pub(super) fn answer_ended(&mut self, now: Now, id: SendingId) {
         if let Some((id, mut flow)) = self.flows.take(Link::Sending(id)) {
             self.done(now, &mut flow);
@@ -313,8 +323,8 @@ impl Mac {
         }
     }
 
-    /// Marks a frame as fully handled. The node remembers the frame for a moment, so that it
-    /// recognises late copies.
+    /// Marks a frame as fully handled. The node briefly remembers the frame in order to recognise
+    /// duplicates that arrive late.
     pub(super) fn done(&mut self, now: Now, flow: &mut Flow) {
         let accepted_at = match &flow.body {
             Body::Data(body) => body.accepted_at,
@@ -324,8 +334,8 @@ impl Mac {
         flow.deadline = (accepted_at.unwrap_or(now.instant) + COPY_WINDOW).max(now.instant);
     }
 
-    /// Remembers the answer to a data frame. If the device repeats the frame, the node sends the
-    /// same bytes again.
+    /// Caches the downlink that responds to a data uplink. If the device retransmits the uplink,
+    /// the node resends the cached bytes.
     fn remember(&mut self, now: Now, key: &FlowKey, bytes: &Bytes, numbered: &Numbered) {
         let FlowKey::Data { dev_eui, epoch, f_cnt, digest } = *key else { return };
         let Numbered { home_epoch, f_cnt_down, item_id, .. } = *numbered;
@@ -343,8 +353,10 @@ impl Mac {
         self.answers.insert(now.instant, dev_eui, answer);
     }
 
-    /// Returns whether this node has the newest range of downlink counter values, as far as it
-    /// knows. A device that has received a high downlink counter value refuses all lower ones.
+    /// Returns true if this node owns the newest reserved range of downlink frame counters for the
+    /// device. The result is based on this node's copy of the replicated state. Counters reserved
+    /// earlier are lower, so a device rejects them after it has received a counter that was
+    /// reserved later.
     pub(super) fn holds_newest(&self, ask: &PlanDownlink, question: &Question<'_>) -> bool {
         let held = self.cursors.home_epoch(ask.dev_eui, ask.session_epoch);
         held >= Some(question.view.session.n_f_cnt_down.home_epoch)
@@ -359,8 +371,9 @@ impl Mac {
         flow.deadline = until;
     }
 
-    /// Returns the requests in the uplink and the times of its receive windows; `None` if the
-    /// session of the uplink no longer exists.
+    /// Gathers the data needed to respond to an uplink, including the receive windows and the
+    /// answers to the device's MAC commands. Returns `None` if the uplink's session no longer
+    /// exists.
     pub(super) fn question<'a>(
         &self,
         devices: &'a impl Devices,
@@ -379,10 +392,12 @@ impl Mac {
         Some(Question { view, windows, answers, due, latest })
     }
 
-    /// Returns the requests in a repeated uplink; `None` if the device has already sent a newer
-    /// uplink. After a newer uplink, the device no longer listens for the old answer. If the old
-    /// answer got a new downlink counter value, the device could refuse the answer to its newer
-    /// uplink.
+    /// Gathers the data needed to respond to a retransmitted uplink. Returns `None` if the device
+    /// has already sent a newer uplink. After sending a newer uplink, the device no longer listens
+    /// for a response to the older uplink. Responding to an outdated uplink could also make the
+    /// device lose a downlink. For example, the unneeded response might use frame counter 8 and
+    /// overtake a downlink with counter 7. The device would then reject downlink 7, because it has
+    /// already seen a higher counter.
     fn asked_again<'a>(&self, devices: &'a impl Devices, flow: &Flow) -> Option<Question<'a>> {
         let Body::Data(body) = &flow.body else { return None };
         let question = self.question(devices, flow)?;
@@ -413,9 +428,9 @@ impl Mac {
         }
     }
 
-    /// The reason why no downlink can reach the device now; `None` if one can. Call this function
-    /// before the log plans a downlink. The log must not assign a queue item to a downlink that no
-    /// gateway can send.
+    /// Returns the reason why a downlink cannot be sent to the device now, or `None` if sending is
+    /// possible. Call this function before proposing a `PlanDownlink`. Without this check, the
+    /// cluster might assign a queued payload to a downlink that no gateway can transmit.
     pub(super) fn hopeless(
         &self,
         now: Now,
@@ -443,7 +458,7 @@ impl Mac {
     }
 }
 
-/// Returns what the log will probably plan for the answer.
+/// Predicts the reply to a `PlanDownlink` proposal, using this node's copy of the replicated state.
 pub(super) fn expected_plan(
     now: Now,
     devices: &impl Devices,
@@ -454,7 +469,9 @@ pub(super) fn expected_plan(
     plan(session, profile, &devices.queue(ask.dev_eui), ask, now.wall)
 }
 
-/// The content of an answer that needs no decision of the log.
+/// Returns the contents of a minimal downlink: just the flags and the answers to the device's MAC
+/// commands. A downlink that contains only flags and MAC answers can be sent without waiting for a
+/// Raft commit.
 pub(super) fn bare(devices: &impl Devices, question: &Question<'_>, body: &DataBody) -> Content {
     let is_queued = |item: &QueueItem<'_>| item.state == ItemState::Queued;
     Content {
@@ -465,8 +482,8 @@ pub(super) fn bare(devices: &impl Devices, question: &Question<'_>, body: &DataB
     }
 }
 
-/// The GPS time at which the uplink ended, as a gateway reports it. If no gateway reports GPS time,
-/// the end of the uplink is the time at which this node received it.
+/// Returns the GPS time at which the uplink ended, as reported by a gateway. If no gateway reported
+/// a GPS time, the function falls back to the time at which this node received the uplink.
 fn end_of_uplink(heard: &[Heard], received: WallTime) -> clock::GpsTime {
     let gps = heard.iter().find_map(|heard| heard.reception.gps_micros);
     gps.map_or_else(|| received.to_gps(), clock::GpsTime::from_micros)

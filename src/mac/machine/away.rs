@@ -1,12 +1,14 @@
-//! Handles frames of devices whose home node is another node. This node forwards the frames to the
-//! home node at once, and keeps them in case the home node fails.
+//! Forwards frames to the device's home node, which is the node responsible for the device. A node
+//! that forwards a frame keeps a copy, in case the node responsible for the device fails.
 //!
-//! A device's home node is the node that holds its downlink counter values. The node that receives
-//! a frame verifies it, forwards each reception to the home node, and keeps the frame. If the
-//! device's home node fails before the log has accepted the frame, the receiving node proposes it.
-//! If the device's home node fails before it has answered the device, the receiving node answers.
-//! Two nodes can both believe that they are a device's home node. If two nodes propose the same
-//! frame, the log accepts only one proposal, and tells the other node who made it.
+//! A device's home node is the node that owns the device's reserved downlink frame counters. The
+//! node that receives a frame from a gateway verifies the frame first. Each time a gateway reports
+//! the frame, the receiving node immediately forwards the report to the home node. If the
+//! responsible node fails before the frame is committed, the receiving node proposes the frame
+//! itself. If the home node fails before responding to the device, the receiving node sends the
+//! downlink instead. Two nodes can both believe that they are responsible for the same device. If
+//! two nodes propose the same frame, the cluster accepts only one of the proposals. The reply to
+//! the rejected proposal names the node whose proposal was accepted.
 
 use bytes::Bytes;
 use clock::{Duration, Now};
@@ -18,25 +20,27 @@ use super::flow::{Body, Flow, FlowKey, Heard, Stage};
 use super::views::Devices;
 use crate::{AcceptJoin, AcceptUplink, NodeId, SessionEpoch};
 
-/// Time that this node waits, after the deduplication window, until the log has accepted the frame
-/// from the home node.
+/// How long this node waits for a forwarded frame to be committed. The timeout starts when the
+/// deduplication window closes.
 const HOME_PATIENCE: Duration = Duration::from_secs(1);
-/// Time between the reception of a frame and the check whether the home node has answered the
-/// device. RX2 opens 2 s after the uplink, or later.
+/// How long this node stays ready to answer a frame that it has forwarded to the device's home
+/// node. The time is measured from the frame's arrival. This node answers the frame only if the
+/// device's home node becomes unreachable. RX2 opens no earlier than 2 s after the uplink.
 const WATCH: Duration = Duration::from_millis(1_700);
 
-/// The node that handles the frames of a device.
+/// Identifies the node responsible for processing a device's frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Home {
-    /// This node handles the frames of the device.
+    /// This node is responsible for the device.
     Here,
-    /// Another node, which can be reached, handles the frames of the device.
+    /// Another node is responsible for the device, and that node is reachable.
     There(NodeId),
 }
 
 impl Mac {
-    /// Decides which node handles a new frame, and sets the frame's first stage. If the device's
-    /// home node is another node, this function forwards the reception to it.
+    /// Decides which node should process a newly received frame, and sets the frame's initial
+    /// `Stage` accordingly. If another node is responsible for the device, this function forwards
+    /// the reception to that node.
     pub(super) fn begin(
         &mut self,
         now: Now,
@@ -46,7 +50,7 @@ impl Mac {
         via: Option<NodeId>,
     ) {
         let home = match via {
-            // The node that forwarded the frame regards this node as the device's home node.
+            // The node that forwarded the frame considers this node responsible for the device.
             Some(_) => Home::Here,
             None => devices.home(flow.key.dev_eui()),
         };
@@ -61,7 +65,8 @@ impl Mac {
         self.hand_over(home, rx);
     }
 
-    /// Forwards a further reception of a frame to the frame's home node, if that is another node.
+    /// Called when one more gateway reports a frame. Forwards that report to the node responsible
+    /// for the device. Does nothing if `home` is `None`.
     pub(super) fn pass_on(&mut self, home: Option<NodeId>, rx: &Uplink) {
         if let Some(home) = home {
             self.hand_over(home, rx);
@@ -72,8 +77,9 @@ impl Mac {
         self.effects.push_back(Effect::HandOver { to, uplink: Box::new(rx.clone()) });
     }
 
-    /// Makes this node responsible for a frame that it has so far only forwarded. Call this when
-    /// another node regards this node as the home node of the frame.
+    /// Makes this node process a frame itself, even though it has already forwarded the frame to
+    /// another node. Call this when a peer forwards the same frame to this node. A peer forwards a
+    /// frame to this node only if the peer considers this node responsible for the device.
     pub(super) fn be_home(&mut self, now: Now, frame: &Bytes) {
         if let Some((id, mut flow)) = self.flows.take_frame(frame) {
             if let Stage::Away { .. } = flow.stage {
@@ -83,17 +89,19 @@ impl Mac {
         }
     }
 
-    /// Makes this node propose the frame to the log when the frame's deduplication window ends.
+    /// Stops waiting for another node to process a forwarded frame, and processes the frame on this
+    /// node instead. This node will propose the frame when the deduplication window closes.
     pub(super) fn take_back(&self, now: Now, flow: &mut Flow) {
         flow.stage = Stage::Collecting;
         flow.deadline = (flow.opened_at + self.config.dedup).max(now.instant);
     }
 
-    /// Lets the node `winner` answer the device, because the log has accepted the proposal of
-    /// `winner`. This node forwards its own receptions of the frame to the node `winner`.
+    /// Lets another node (`winner`) respond to the device, because the cluster accepted the frame
+    /// from that node first. This node forwards its own receptions of the frame to the other node,
+    /// so that the other node can choose the best gateway.
     ///
-    /// * Returns false if there is no connection to the node `winner`. If the node `winner` cannot
-    ///   be reached, this node must answer the device.
+    /// * Returns false if the other node is unreachable. The caller must then respond to the device
+    ///   from this node.
     pub(super) fn concede(
         &mut self,
         now: Now,
@@ -114,9 +122,11 @@ impl Mac {
         true
     }
 
-    /// Call this when the log has accepted an uplink that another node proposed.
+    /// Call this when the cluster has accepted an uplink that another node proposed.
     ///
-    /// * `epoch`: the session's epoch after the acceptance. A counter reset raises the epoch.
+    /// * `epoch`: identifies the device's session after the uplink. The epoch increases with each
+    ///   activation and each frame counter reset. `epoch` is higher than `accept.session_epoch`
+    ///   only if this uplink reset the frame counter.
     pub fn handle_accepted_elsewhere(
         &mut self,
         now: Now,
@@ -140,7 +150,7 @@ impl Mac {
         self.flows.put(id, flow);
     }
 
-    /// Call this when the log has accepted a join-request that another node proposed.
+    /// Call this when the cluster has accepted a join-request that another node proposed.
     pub fn handle_joined_elsewhere(&mut self, now: Now, join: &AcceptJoin) {
         let AcceptJoin { dev_eui, join_eui, dev_nonce, .. } = *join;
         let key = FlowKey::Join { dev_eui, join_eui, dev_nonce };
@@ -151,8 +161,8 @@ impl Mac {
         self.flows.put(id, flow);
     }
 
-    /// Call this when the connection to another node is lost. This node takes responsibility for
-    /// the frames of an unreachable home node.
+    /// Call this when the connection to another node is lost. This node takes over any frames that
+    /// the disconnected node was still processing.
     pub fn handle_node_lost(&mut self, now: Now, devices: &impl Devices, node: NodeId) {
         for id in self.flows.of_home(node) {
             let Some((id, mut flow)) = self.flows.take_id(id) else { continue };
@@ -171,10 +181,11 @@ impl Mac {
         }
     }
 
-    /// Answers an accepted frame in place of its home node, which may have failed to answer.
+    /// Responds to an accepted uplink on behalf of the device's home node, which might have failed
+    /// before it could respond.
     fn answer_in_place(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        // Sort the receptions here, because this frame has skipped the deduplication window, which
-        // normally sorts them.
+        // Receptions are normally sorted when the deduplication window closes. A forwarded frame
+        // skips the deduplication window on this node, so its receptions have not been sorted yet.
         flow.sort_heard();
         match &flow.body {
             Body::Data(body) if body.repeat => self.answer_again(now, devices, flow),

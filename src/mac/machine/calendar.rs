@@ -1,17 +1,19 @@
-//! Remembers which frames each gateway was asked to send, and when. A gateway has one radio, so it
-//! sends one frame at a time.
+//! Tracks each gateway's transmit schedule: which downlinks the gateway was asked to send, and at
+//! what times. A gateway has one radio, so it sends one frame at a time.
 //!
-//! A packet forwarder refuses a frame that overlaps another one in its queue. A packet forwarder
-//! removes a frame from its queue when it begins to send it. During a transmission, the forwarder
-//! accepts an overlapping frame and reports OK. The forwarder cannot send the overlapping frame
-//! when it is due (lora_pkt_fwd 4.0.1, "concentrator is currently emitting"). A node that gets the
-//! report OK does not try another receive window or gateway. A node therefore never asks a gateway
-//! to send a frame that would overlap another one. If another node wants to send an overlapping
-//! frame, this node refuses the request.
+//! A packet forwarder rejects a downlink whose transmit time overlaps that of a downlink already in
+//! its queue. However, a downlink leaves the packet forwarder's queue as soon as its transmission
+//! begins. The packet forwarder checks only its queue, so it reports OK even if a new downlink
+//! overlaps a transmission in progress. The packet forwarder then fails to transmit the second
+//! downlink, because the radio is still busy with the first (lora_pkt_fwd 4.0.1, "concentrator is
+//! currently emitting"). The gateway has wrongly reported success, so the node never learns that
+//! the downlink was lost and does not retry it. For this reason, a node never asks a gateway to
+//! send two downlinks that overlap in time. The node also checks the gateway's schedule before it
+//! sends a downlink on behalf of another node.
 //!
-//! A frame's start time is a value of the gateway's own microsecond counter, which wraps. The
-//! gateway's counter starts at 0 when the gateway restarts. After a restart of the gateway, the
-//! calendar ignores earlier bookings.
+//! A downlink's start time is expressed in terms of the gateway's own microsecond counter, which
+//! wraps around. The gateway's microsecond counter resets to 0 when the gateway restarts. Downlinks
+//! that were scheduled before a gateway restarted are ignored in the overlap check.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,28 +21,31 @@ use bytes::Bytes;
 use clock::{Duration, Instant};
 use lorawan::{CounterSight, GatewayEui};
 
-/// Minimum pause between two frames of one gateway, in microseconds. The packet forwarder for
-/// SX1302 programs the radio 40 ms before a frame starts, the one for SX1301 30 ms. Both packet
-/// forwarders add 1.5 ms to start the radio and 1 ms of margin. Both packet forwarders count the
-/// air time in whole milliseconds (Lora-net/sx1302_hal and Lora-net/packet_forwarder, jitqueue.c).
-/// The pause is long enough for both chips, because a gateway does not report which one it has.
+/// Minimum gap between two transmissions by the same gateway, in microseconds. The packet forwarder
+/// programs the radio ahead of each transmission. The lead time is 40 ms for an SX1302 concentrator
+/// and 30 ms for an SX1301. The packet forwarder also allows an extra 1.5 ms for radio start-up,
+/// plus a margin of 1 ms. Both packet forwarders calculate airtime in whole milliseconds
+/// (Lora-net/sx1302_hal and Lora-net/packet_forwarder, jitqueue.c). Gateways do not report their
+/// concentrator chip, so this constant must be large enough for both the SX1301 and the SX1302.
 const GUARD_US: u32 = 43_000;
-/// Maximum number of frames that the calendar remembers for all gateways together. If the calendar
-/// is full, a new frame replaces the oldest one.
+/// Maximum number of scheduled downlinks that a node tracks, across all gateways. When this limit
+/// is reached, scheduling a new downlink evicts the oldest entry.
 const FRAMES_MAX: usize = 65_536;
 
-/// The time for which a frame occupies a gateway's radio: start and duration, in microseconds.
+/// The interval during which a downlink occupies a gateway's radio, given as a start time and a
+/// duration in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Slot {
-    /// The gateway's counter at the end of the uplink that the frame answers. The counter values at
-    /// two uplinks show whether the gateway has restarted in between.
+    /// This downlink responds to an uplink. The field holds the value of the gateway's microsecond
+    /// counter when that uplink ended. Comparing the gateway's microsecond counter at two uplinks
+    /// reveals whether the gateway restarted between them.
     uplink: CounterSight,
     tmst: u32,
     airtime_us: u32,
 }
 
 impl Slot {
-    /// * `delay`: time from the end of the uplink to the start of the frame.
+    /// * `delay`: time from the end of the uplink to the start of the downlink.
     pub(super) fn new(uplink: CounterSight, delay: Duration, airtime: Duration) -> Self {
         let micros = |time: Duration| u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         let tmst = uplink.tmst.wrapping_add(micros(delay));
@@ -51,7 +56,7 @@ impl Slot {
         Duration::from_micros(self.airtime_us as u64)
     }
 
-    /// Returns whether the two frames overlap, so that one radio cannot send both.
+    /// Returns whether the two time slots overlap, in which case one radio cannot transmit in both.
     fn collides(self, other: Self) -> bool {
         let overlap = other.tmst.wrapping_sub(self.tmst)
             <= self.airtime_us.saturating_add(GUARD_US)
@@ -68,20 +73,21 @@ struct Booking {
     over: Instant,
 }
 
-/// The frames that gateways were asked to send and have not refused.
+/// The transmit schedule of all gateways: the downlinks that the gateways were asked to send and
+/// have not rejected.
 #[derive(Debug, Default)]
 pub(super) struct Calendar {
     by_gateway: BTreeMap<GatewayEui, Vec<Booking>>,
-    /// The end of each booked frame, in the order in which the frames were requested. The list is
-    /// sorted by end time, except for differences of a few seconds.
+    /// The end time of each scheduled downlink, in the order in which the downlinks were scheduled.
+    /// The list is only roughly sorted by end time: entries can be out of order by a few seconds.
     ends: VecDeque<(Instant, GatewayEui, u32)>,
 }
 
 impl Calendar {
-    /// Returns whether a gateway has no other frame to send in the time slot `slot`.
+    /// Returns true if the gateway is free to transmit `frame` during `slot`.
     ///
-    /// * `frame`: the bytes of the frame to be sent. Earlier requests for the same frame do not
-    ///   count as an overlap.
+    /// * `frame`: the bytes of the downlink to be sent. If the gateway is already scheduled to send
+    ///   these same bytes, that transmission does not count as a conflict.
     pub(super) fn is_free(
         &self,
         now: Instant,
@@ -94,9 +100,9 @@ impl Calendar {
         !others.any(|booking| booking.slot.collides(slot))
     }
 
-    /// Books the time slot of a frame that a gateway is asked to send.
+    /// Reserves a time slot for a downlink that a gateway is being asked to send.
     ///
-    /// * `over`: time after which the gateway has certainly finished the transmission.
+    /// * `over`: the instant by which the gateway will certainly have finished transmitting.
     pub(super) fn book(
         &mut self,
         now: Instant,
@@ -116,7 +122,7 @@ impl Calendar {
         self.ends.push_back((over, gateway, downlink_id));
     }
 
-    /// Removes the booking of a frame that was sent or refused.
+    /// Releases the time slot of a downlink that has been sent or rejected.
     pub(super) fn cancel(&mut self, gateway: GatewayEui, downlink_id: u32) {
         let Some(bookings) = self.by_gateway.get_mut(&gateway) else { return };
         bookings.retain(|booking| booking.downlink_id != downlink_id);
@@ -135,8 +141,9 @@ mod tests {
 
     const FRAME: Bytes = Bytes::from_static(b"frame");
 
-    /// A time slot one second after an uplink that arrived at 1 s. The slot starts at the counter
-    /// value `tmst`.
+    /// Returns a time slot that begins one second after an uplink. The uplink arrived at time 1 s
+    /// on the node's clock. `tmst` is the start of the transmission, on the gateway's microsecond
+    /// counter.
     fn slot(tmst: u32, airtime_ms: u64) -> Slot {
         let uplink = CounterSight { tmst: tmst.wrapping_sub(1_000_000), at: at(1) };
         Slot::new(uplink, Duration::from_secs(1), Duration::from_millis(airtime_ms))
@@ -188,8 +195,9 @@ mod tests {
             let uplink = CounterSight { tmst, at: at(at_s) };
             Slot::new(uplink, Duration::from_secs(5), Duration::from_secs(1))
         };
-        // The gateway started at 97 s and heard the uplink at 100 s. The gateway must answer when
-        // its counter shows 8 s.
+        // The gateway receives the uplink at 100 s on the test's clock. The gateway booted at 97 s,
+        // so its own counter reads 3 s. The downlink is due when the gateway's own counter reaches
+        // 8 s.
         calendar.book(at(100), at(107), GATEWAY, 7, (&FRAME, after(100, 3_000_000)));
         assert!(!calendar.is_free(at(101), GATEWAY, after(101, 4_000_000), &[]));
         // The gateway restarts at 102 s.

@@ -1,11 +1,17 @@
-//! Tracks which granted downlink counter values this node has used.
+//! Tracks how much of each reserved range of downlink frame counters (a `Grant`) this node has
+//! used.
 //!
-//! The node writes each used value to its disk before it sends a downlink. After a restart the log
-//! voids the node's values, so the node need not read its disk. A node that restarts while it is
-//! cut off has no log to ask. It then continues behind the last value on its disk.
+//! Before sending a downlink, the node records on disk that the downlink's frame counter has been
+//! used. After a restart, a node normally discards its old ranges of downlink frame counters and
+//! requests new ones. Reserving new frame counters requires a Raft commit, so a node that restarts
+//! without access to a quorum cannot get any. Without a quorum, the node therefore keeps using the
+//! counters that were reserved before the restart. The record on disk shows the first unused frame
+//! counter in the range.
 //!
-//! The log can grant values to a node that has not asked for them, because the node hears the
-//! device. The node then finds them in the replicated state.
+//! A node can receive a range of downlink frame counters without having requested one. If a node's
+//! gateways hear a device, the cluster might automatically reserve frame counters for that node. A
+//! node checks the replicated state to find out whether any frame counters have been reserved for
+//! it.
 
 use core::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -15,27 +21,32 @@ use sabotage::Bug;
 
 use crate::{DeviceSession, Grant, NodeId, SessionEpoch};
 
-/// Maximum number of devices whose granted downlink counter values are remembered. The unused
-/// downlink counter values of a forgotten device are skipped.
+/// Maximum number of devices for which the node tracks reserved downlink frame counters. To add a
+/// device when the table is full, the node evicts another device. Evicting a device from this table
+/// erases the record of which frame counters were used. The node therefore cannot use the remaining
+/// counters that are reserved for the evicted device.
 const CURSORS_MAX: usize = 131_072;
 
-/// The position of this node in each of its granted ranges of downlink counter values.
+/// For each device, the next downlink frame counter that this node will use from its reserved
+/// range.
 #[derive(Debug, Default)]
 pub(super) struct Cursors {
     by_device: BTreeMap<DevEui, Cursor>,
-    /// The used values of devices that are not in `by_device`; `None` if the node does not know
-    /// them.
+    /// Records, for each device, how far this node had advanced the downlink frame counter before
+    /// it restarted. Consulted only for devices that are missing from `by_device`. `None` if the
+    /// node does not have this information.
     used_before: Option<BTreeMap<DevEui, UsedBefore>>,
 }
 
-/// The last value that the node has written to its disk for one device.
+/// The on-disk record of how far this node has advanced one device's downlink frame counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UsedBefore {
-    /// Epoch of the device's session.
+    /// Identifies the device session in which the frame counters were used.
     pub session_epoch: SessionEpoch,
-    /// Epoch of the granted range that contained the value.
+    /// The sequence number of the reserved range (`Grant`) from which this node took its frame
+    /// counters. Each new range has a higher sequence number than the previous range.
     pub home_epoch: u32,
-    /// First unused value of the range.
+    /// The next downlink frame counter that this node can safely use.
     pub next_unused: u32,
 }
 
@@ -44,7 +55,7 @@ struct Cursor {
     epoch: SessionEpoch,
     grant: Grant,
     next: u32,
-    /// The highest downlink counter value that this node has sent in the session.
+    /// The highest downlink frame counter that this node has sent in the session.
     left: Option<u32>,
 }
 
@@ -55,13 +66,14 @@ impl Cursor {
     }
 }
 
-/// Returns the first value of a granted range that the node has not used; `None` if the replicated
-/// state is older than what the node has used.
+/// Returns the first unused downlink frame counter in the reserved range `grant`. Returns `None` if
+/// the node has already moved on to a later session, or to frame counters that were reserved later.
 ///
-/// * `used`: the last value that the node has used for the device.
+/// * `used`: records how far this node has advanced the device's downlink frame counter.
 ///
-/// A new session epoch can mean new keys, or the old keys after a counter reset. After a reset, the
-/// device keeps its downlink counter, so a used value must not be used again.
+/// A new session begins when a device's keys change, and also when the device resets its uplink
+/// counter but keeps its keys. If the new session keeps the same keys, the node must not reuse the
+/// previous session's downlink frame counters.
 fn first_unused(used: Option<UsedBefore>, epoch: SessionEpoch, grant: Grant) -> Option<u32> {
     let Some(used) = used else { return Some(grant.lo) };
     if sabotage::planted(Bug::CursorNotRecalled) {
@@ -69,7 +81,9 @@ fn first_unused(used: Option<UsedBefore>, epoch: SessionEpoch, grant: Grant) -> 
     }
     match (used.session_epoch.cmp(&epoch), used.home_epoch.cmp(&grant.home_epoch)) {
         (Ordering::Greater, _) | (Ordering::Equal, Ordering::Greater) => None,
-        // The value is beyond the range, so it belongs to other keys.
+        // The new range lies below the counters already used, so the downlink counter was reset.
+        // Only a change of keys resets the downlink counter. No counter in the range has been used
+        // with the new keys, so the whole range is safe.
         (Ordering::Less, Ordering::Equal) if used.next_unused > grant.hi => Some(grant.lo),
         (_, Ordering::Equal) => Some(used.next_unused.max(grant.lo)),
         (_, Ordering::Less) | (Ordering::Less, Ordering::Greater) => Some(grant.lo),
@@ -77,22 +91,26 @@ fn first_unused(used: Option<UsedBefore>, epoch: SessionEpoch, grant: Grant) -> 
 }
 
 impl Cursors {
-    /// Allows the node to use the counter values that it had before its start, because it is cut
-    /// off.
+    /// Allows a restarted node to keep using the downlink frame counters that were reserved for it
+    /// before the restart. A node that cannot reach the cluster has no way to get new frame
+    /// counters.
     pub(super) fn recall(&mut self, used: BTreeMap<DevEui, UsedBefore>) {
         self.used_before = Some(used);
     }
 
-    /// Forgets all granted ranges. The log has voided them, because the node has started. The node
-    /// has used no value of later ranges.
+    /// Discards all of this node's reserved ranges of downlink frame counters. When the cluster
+    /// records that a node has restarted, all downlink frame counters reserved for that node become
+    /// invalid. Any range that the node sees after this call was reserved after the restart, and is
+    /// therefore unused.
     pub(super) fn void(&mut self) {
         *self = Self { used_before: Some(BTreeMap::new()), ..Self::default() };
     }
 
-    /// Finds the range that the log has granted to this node for the device. Call this before the
-    /// node names or uses a counter value.
+    /// Starts tracking the device's downlink frame counters, if the cluster has reserved any for
+    /// this node. Call this before the node uses a downlink frame counter or includes one in a
+    /// proposal.
     ///
-    /// * `session`: the device's session, as far as this node has applied the log.
+    /// * `session`: the device's session according to this node's copy of the replicated state.
     pub(super) fn go_on(&mut self, dev_eui: DevEui, session: &DeviceSession, own: NodeId) {
         let granted = session.n_f_cnt_down.grant.filter(|grant| grant.home == own);
         let (Some(grant), Some(before)) = (granted, &self.used_before) else { return };
@@ -115,33 +133,39 @@ impl Cursors {
         self.by_device.insert(dev_eui, cursor);
     }
 
-    /// The downlink counter value that this node would use next in the session; `None` without a
-    /// granted range.
+    /// Returns the downlink frame counter that this node would use next in the session, or `None`
+    /// if the node has no reserved range.
     pub(super) fn next(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<u32> {
         let cursor = self.by_device.get(&dev_eui)?;
         (cursor.epoch == epoch).then_some(cursor.next)
     }
 
-    /// Returns whether this node has an unused downlink counter value for the session.
+    /// Returns whether this node has an unused downlink frame counter reserved for the session.
     pub(super) fn has_number(&self, dev_eui: DevEui, epoch: SessionEpoch) -> bool {
         let cursor = self.by_device.get(&dev_eui).filter(|cursor| cursor.epoch == epoch);
         cursor.is_some_and(|cursor| cursor.next < cursor.grant.hi)
     }
 
-    /// Epoch of this node's newest range of downlink counter values in the session; `None` without
-    /// a granted range.
+    /// Returns the `home_epoch` that identifies this node's range of downlink frame counters in the
+    /// given session. Each new range has a higher `home_epoch` than the device's previous range.
+    /// Returns `None` if no downlink frame counters are reserved for this node.
     pub(super) fn home_epoch(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<u32> {
         let cursor = self.by_device.get(&dev_eui).filter(|cursor| cursor.epoch == epoch)?;
         Some(cursor.grant.home_epoch)
     }
 
-    /// Accepts a range of downlink counter values from the log. The node never uses a counter value
-    /// twice. A late reply never replaces a newer range with an older one.
+    /// Stores the range of downlink frame counters that this node received in the reply to a
+    /// proposal. Even if the same reply arrives twice, the node never reuses a frame counter. A
+    /// delayed reply never replaces a newer range of frame counters with an older one.
     ///
-    /// * `asked`: the session's epoch at the time of the proposal. At a counter reset, the log
-    ///   raises the session's epoch.
-    /// * `cursor`: the node's first unused counter value at the time of the proposal. If the node
-    ///   no longer knows its position in the range, it ignores the granted counter values.
+    /// * `asked`: the session that the device was in when this node sent its proposal. `epoch`
+    ///   identifies the current session. The two sessions differ if the proposed uplink reset the
+    ///   device's frame counter, because a reset starts a new session.
+    /// * `cursor`: the node's next unused downlink frame counter at the time when the node sent its
+    ///   proposal. While the proposal is in flight, the device might be evicted from this cache.
+    ///   The node then no longer knows which frame counters have been used. In that case, this
+    ///   function discards the reserved range (`grant`), because the node might already have used
+    ///   some of its counters.
     pub(super) fn adopt(
         &mut self,
         dev_eui: DevEui,
@@ -168,10 +192,11 @@ impl Cursors {
         self.insert(dev_eui, Cursor { epoch, grant, next, left });
     }
 
-    /// Records that the node is about to send a downlink with the counter value `number`.
+    /// Records that the node is about to send a downlink with the frame counter `number`.
     ///
-    /// * Returns false if the node has already sent a higher counter value, because the device
-    ///   would ignore a lower one.
+    /// * Returns false if the downlink must be dropped because one with a higher frame counter has
+    ///   already been sent. A device ignores a downlink whose frame counter is lower than the last
+    ///   one it received.
     pub(super) fn may_leave(&mut self, dev_eui: DevEui, epoch: SessionEpoch, number: u32) -> bool {
         let cursor = self.by_device.get_mut(&dev_eui).filter(|cursor| cursor.epoch == epoch);
         let Some(cursor) = cursor else { return true };
@@ -182,8 +207,8 @@ impl Cursors {
         true
     }
 
-    /// Returns the next unused downlink counter value, and marks it as used. No two calls return
-    /// the same downlink counter value.
+    /// Returns the next unused downlink frame counter, and marks it as used. No two calls return
+    /// the same frame counter for the same session.
     pub(super) fn draw(&mut self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<(u32, Grant)> {
         let cursor = self.by_device.get_mut(&dev_eui).filter(|cursor| cursor.epoch == epoch)?;
         let number = cursor.next;
@@ -200,8 +225,9 @@ impl Cursors {
     }
 }
 
-/// Returns whether the planted bug that sends downlink counter values in the wrong order is active.
-/// This planted bug also switches off the check that downlink counter values rise.
+/// Returns whether the simulator has injected the deliberate bug `CounterOutOfOrder`, which sends
+/// downlinks in the wrong order. The injected bug also disables the check that downlink frame
+/// counters always increase.
 fn disordered() -> bool {
     sabotage::planted(Bug::CounterOutOfOrder)
 }
@@ -226,15 +252,16 @@ mod tests {
         assert_eq!(cursors.draw(DEVICE, EPOCH), Some((5, grant(1, 5, 7))));
         cursors.adopt(DEVICE, EPOCH, Some(5), EPOCH, grant(1, 5, 7));
         assert_eq!(cursors.next(DEVICE, EPOCH), Some(6), "the same grant told again");
-        // A counter reset raises the session's epoch, but the node keeps its downlink counter
-        // values.
+        // The device resets its uplink counter, so a new session begins. The node keeps its
+        // reserved downlink counters.
         let after = SessionEpoch(2);
         cursors.adopt(DEVICE, EPOCH, Some(6), after, grant(1, 5, 7));
         assert_eq!(cursors.draw(DEVICE, EPOCH), None);
         assert_eq!(cursors.draw(DEVICE, after).map(|drawn| drawn.0), Some(6));
         assert_eq!(cursors.draw(DEVICE, after), None, "used up");
         assert_eq!(cursors.next(DEVICE, after), Some(7));
-        // A new activation has its own downlink counters, independent of the old ones.
+        // A new activation starts a new downlink frame counter, independent of the previous
+        // session's counter.
         cursors.adopt(DEVICE, SessionEpoch(3), None, SessionEpoch(3), grant(1, 0, 1));
         assert_eq!(cursors.draw(DEVICE, SessionEpoch(3)).map(|drawn| drawn.0), Some(0));
     }
@@ -252,11 +279,12 @@ mod tests {
         cursors.adopt(DEVICE, EPOCH, Some(9), EPOCH, grant(3, 20, 22));
         cursors.adopt(DEVICE, EPOCH, Some(9), EPOCH, grant(1, 9, 11));
         assert_eq!(numbers(&mut cursors), Some(20));
-        // The node proposes an uplink, and then forgets which downlink counter values it has used.
+        // The test simulates a node that is waiting for the reply to a proposal. Clearing
+        // `by_device` makes the node forget which frame counters it has used.
         cursors.by_device.clear();
         cursors.adopt(DEVICE, EPOCH, Some(20), EPOCH, grant(3, 20, 22));
         assert_eq!(numbers(&mut cursors), None);
-        // The log's reply belongs to a session that has already ended.
+        // A reservation of frame counters arrives late, after its session has ended.
         cursors.adopt(DEVICE, SessionEpoch(2), None, SessionEpoch(2), grant(1, 0, 2));
         cursors.adopt(DEVICE, EPOCH, None, EPOCH, grant(4, 22, 24));
         assert_eq!(cursors.next(DEVICE, SessionEpoch(2)), Some(0));

@@ -14,8 +14,8 @@ pub struct DevAddrPrefix {
 const NWK_ID_BITS: [u32; 8] = [6, 6, 9, 11, 12, 13, 15, 17];
 
 impl DevAddrPrefix {
-    /// Creates the range of all addresses whose first `len` bits equal those of `dev_addr`. `len`
-    /// is a number of bits from 0 to 32. A `len` above 32 counts as 32.
+    /// Creates the range of all addresses whose first `len` bits equal those of `dev_addr`. `len`:
+    /// the prefix length in bits, 0 to 32. Larger values are clamped to 32.
     #[must_use]
     pub fn new(dev_addr: DevAddr, len: u32) -> Self {
         let len = len.min(32);
@@ -28,8 +28,8 @@ impl DevAddrPrefix {
         let [a, b, c] = net_id.to_be_bytes();
         let value = u32::from_be_bytes([0, a, b, c]);
         let kind = value >> 21;
-        // The prefix of a NetID of type n consists of n ones, a zero, and the low bits of the
-        // NetID.
+        // The NetID's type determines how many leading bits of a DevAddr are 1, and a 0 follows
+        // them. For example, type 3 gives the prefix `1110`. The low bits of the NetID come next.
         let width = NWK_ID_BITS.get(kind as usize).copied().unwrap_or(0);
         let ones = (1_u32 << kind) - 1;
         let nwk_id = value & ((1 << width) - 1);
@@ -43,7 +43,7 @@ impl DevAddrPrefix {
         dev_addr.to_u32() & mask(self.len) == self.bits
     }
 
-    /// Creates an address of this range, with the remaining bits from `random`.
+    /// Returns a DevAddr that starts with this prefix and takes its other bits from `random`.
     #[must_use]
     pub fn fill(&self, random: u32) -> DevAddr {
         DevAddr::from_u32(self.bits | random & !mask(self.len))

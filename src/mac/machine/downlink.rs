@@ -1,5 +1,5 @@
-//! Computes the receive windows of a device, the answers to its MAC commands, and the bytes of a
-//! downlink. All functions of this module are pure.
+//! Functions for building downlinks. These functions compute receive windows, answer MAC commands
+//! and encode the frame. All functions of this module are pure.
 //!
 //! Source: LoRaWAN 1.0.4 §3.3 (windows), §5.1 and §5.9 (LinkCheckAns, DeviceTimeAns), §6.2.6
 //! (join).
@@ -16,13 +16,14 @@ use sabotage::Bug;
 use super::flow::Heard;
 use crate::{DeviceSession, HandedOut, SessionKeys};
 
-/// Total length of MHDR and MIC in bytes. In a PHYPayload, MHDR and MIC surround the MACPayload.
+/// Total length of MHDR and MIC in bytes. A PHYPayload consists of the MHDR, the MACPayload and the
+/// MIC.
 const AROUND_MAC_PAYLOAD: usize = 5;
 
 /// One receive window of a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
-    /// Number of the receive window: 1 or 2.
+    /// Which receive window this is: 1 for RX1 or 2 for RX2.
     pub(super) number: u8,
     /// Time from the end of the uplink to the start of the receive window.
     pub(super) delay: Duration,
@@ -31,7 +32,8 @@ pub(super) struct Window {
     pub(super) eirp_dbm: i8,
     /// Longest MACPayload (M) in this receive window, in bytes.
     pub(super) mac_payload_max: u8,
-    /// Maximum length of FRMPayload and FOpts together (N) in this receive window, in bytes.
+    /// Maximum combined length of FRMPayload and FOpts in this receive window, in bytes. This limit
+    /// is named N in the LoRaWAN Regional Parameters.
     pub(super) payload_max: u8,
 }
 
@@ -64,8 +66,8 @@ impl Window {
     }
 }
 
-/// Finds the receive windows after a data uplink, RX1 first. The result contains only the receive
-/// windows that the region's table defines.
+/// Finds the receive windows after a data uplink, RX1 first. A receive window is omitted if the
+/// region's table does not define its parameters.
 pub(super) fn data_windows(
     region: &Region,
     session: &DeviceSession,
@@ -83,7 +85,7 @@ pub(super) fn data_windows(
 }
 
 /// Finds the receive windows after a join-request. The receive windows after a join-request always
-/// have the region's defaults.
+/// use the region's default settings.
 pub(super) fn join_windows(region: &Region, uplink_hz: u32, uplink_dr: u8) -> Vec<Window> {
     let rx1 = region
         .rx1_frequency(uplink_hz)
@@ -99,13 +101,14 @@ pub(super) fn join_windows(region: &Region, uplink_hz: u32, uplink_dr: u8) -> Ve
 pub(super) struct Answers {
     /// Encoded MAC answers, in the order in which the device asked for them.
     pub(super) bytes: Vec<u8>,
-    /// Whether the node must send a downlink even if it is empty. A device repeats some of its own
-    /// MAC answers in each uplink until it receives a downlink.
+    /// Whether the uplink contains a "sticky" MAC answer, which obliges the node to send a
+    /// downlink, even an empty one. A device repeats its sticky MAC answers in every uplink until
+    /// it receives a downlink.
     pub(super) sticky: bool,
 }
 
-/// Answers the requests among an uplink's MAC commands. If an uplink contains the same request
-/// twice, the node answers the request once.
+/// Builds the answers to the MAC requests that a device sent in an uplink. If an uplink contains
+/// the same request twice, the node answers the request once.
 ///
 /// * `end_of_uplink`: when the uplink ended, in GPS time.
 pub(super) fn answers(
@@ -154,7 +157,7 @@ fn link_check(heard: &[Heard], modulation: Modulation) -> DownlinkMacCommand {
     }
 }
 
-/// Counts the different gateways that heard the frame.
+/// Counts the distinct gateways that received the frame.
 pub(super) fn gateway_count(heard: &[Heard]) -> usize {
     let mut gateways: Vec<_> = heard.iter().map(|heard| heard.reception.gateway).collect();
     gateways.sort_unstable();
@@ -196,11 +199,11 @@ pub(super) enum BuildError {
     /// The queue item is not encrypted yet, and this node does not have the AppSKey.
     #[error("the AppSKey is not here")]
     NoAppKey,
-    /// The application encrypted the queue item for a counter value that the downlink does not
-    /// have.
+    /// The application encrypted the queue item with a frame counter that differs from this
+    /// downlink's frame counter.
     #[error("encrypted for another number")]
     WrongNumber,
-    /// The MAC commands and the queue item do not fit into a frame.
+    /// The MAC commands and the queue item together are too long for one frame.
     #[error(transparent)]
     Encode(#[from] EncodeError),
 }
@@ -221,8 +224,8 @@ pub(super) fn build(
         direction: Direction::Down,
         confirmed: item.is_some_and(|item| item.confirmed),
         dev_addr: session.dev_addr,
-        // The ADR bit of a downlink says that the network is allowed to set the data rate of the
-        // device. Tern always sets the ADR bit of a downlink.
+        // In a downlink, the ADR bit tells the device that the network is able to control its data
+        // rate. Tern always sets the ADR bit of a downlink.
         fctrl: FCtrl {
             adr: true,
             ack: content.ack,
@@ -238,10 +241,11 @@ pub(super) fn build(
     Ok(ciphers.seal(&message, MicContext::default())?.into())
 }
 
-/// Returns the payload of a queue item in unencrypted form, as the frame encoder needs it. If the
-/// application has encrypted the payload, this function applies the encoder's key stream to it. The
-/// encoder later applies the same key stream again, so the frame contains the application's
-/// ciphertext.
+/// Returns a queue item's payload in the form that the frame encoder expects. The frame encoder
+/// encrypts every payload that it is given. However, if the application has already encrypted the
+/// payload, the payload must reach the device unchanged. The LoRaWAN payload cipher is its own
+/// inverse, so applying it twice returns the original bytes. This function therefore runs an
+/// already encrypted payload through the cipher, to cancel out the frame encoder's encryption.
 fn payload_of(
     item: &HandedOut,
     keys: &SessionKeys,

@@ -1,4 +1,5 @@
-//! The tasks that the state machine gives to its caller, and its texts for people.
+//! Defines the actions (effects) that the MAC state machine asks its caller to perform. Also
+//! defines human-readable messages about the outcome of each frame.
 
 use bytes::Bytes;
 use clock::{Duration, WallTime};
@@ -8,87 +9,97 @@ use super::error::{LogCode, UplinkError};
 use super::hold::FrameName;
 use crate::{AcceptJoin, AcceptUplink, NodeId, PlanDownlink, RecordTxAck, RequestId, SessionEpoch};
 
-/// One task that the state machine gives to its caller. The caller must carry out all tasks in
-/// order.
+/// An action that the MAC state machine asks its caller to perform. The caller must perform the
+/// actions in the order in which they were emitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Propose this uplink to the replicated log, and pass the reply to `handle_uplink_reply`.
+    /// Propose this uplink to the Raft log, and pass the reply to `handle_uplink_reply`.
     Accept {
         /// Identifies the proposal.
         request: RequestId,
         /// The proposal to accept an uplink.
         accept: Box<AcceptUplink>,
     },
-    /// Propose this join to the replicated log, and pass the reply to `handle_join_reply`.
+    /// Propose this join-request to the Raft log, and pass the reply to `handle_join_reply`.
     Join {
         /// Identifies the proposal.
         request: RequestId,
-        /// The proposal to accept a join.
+        /// The command to submit to the Raft log. It asks the cluster to activate the device.
         join: Box<AcceptJoin>,
     },
-    /// Ask the replicated log to plan this downlink, and pass the reply to `handle_plan_reply`.
+    /// Ask the cluster to choose a downlink's contents (MAC requests and a queued payload). Pass
+    /// the reply to `handle_plan_reply`.
     Plan {
         /// Identifies the proposal.
         request: RequestId,
-        /// The proposal to plan a downlink.
+        /// The `PlanDownlink` command to submit to the Raft log.
         plan: PlanDownlink,
     },
-    /// Write this report into the replicated log, then call `handle_recorded`.
+    /// The caller must commit the result of a downlink transmission to the Raft log, and then call
+    /// `handle_recorded`.
     Record {
-        /// Identifies the report.
+        /// Identifies the proposal.
         request: RequestId,
         /// The outcome of a downlink.
         record: RecordTxAck,
     },
-    /// Write to the disk which downlink counter values are used, call fsync, then call
-    /// `handle_cursor_persisted`. The state machine sends the downlink only after the call of
-    /// `handle_cursor_persisted`.
+    /// Write the device's next unused downlink frame counter to disk. After the fsync, call
+    /// `handle_cursor_persisted`. The MAC state machine holds back the downlink until the caller
+    /// confirms this disk write.
     PersistCursor(CursorWrite),
-    /// Write this frame to the disk, call fsync, then call `handle_held`. If [`HoldWrite::second`]
-    /// names a node, also ask that node to keep the frame.
+    /// Buffer this uncommitted uplink on disk. After the fsync, call `handle_held` to notify the
+    /// MAC state machine that the uplink is on disk. If [`HoldWrite::second`] is set, the caller
+    /// must also send a backup copy of the frame to the node in that field.
     Hold(HoldWrite),
-    /// Delete this frame from the disk, because the log has decided about it or there is no room.
+    /// Delete this buffered frame from disk, either because the cluster has accepted or rejected it
+    /// or because the buffer is full.
     Forget {
         /// Identifies the frame.
         name: FrameName,
-        /// Whether the frame has become an event; `None` if [`Self::Waits`] has not reported it.
+        /// Whether the cluster accepted the frame and so published it as an event. `Some` only if
+        /// this node has previously announced the buffered frame to applications with a
+        /// [`Self::Waits`] effect.
         outcome: Option<bool>,
     },
-    /// This frame waits for the log. An [`Self::Forget`] with an outcome follows.
+    /// Notify applications that this uplink has been buffered because the cluster cannot commit it
+    /// yet. A later [`Self::Forget`] effect reports whether the cluster accepted the uplink.
     Waits(Box<AcceptUplink>),
-    /// Send this downlink to its gateway, through the node with the most recently confirmed path to
-    /// it.
+    /// Send this downlink to its gateway. If several nodes can reach the gateway, route the
+    /// downlink through the node with the freshest connection.
     Send(Downlink),
-    /// Forward this reception to the frame's home node, which is another node.
+    /// Forward this reception to the remote node that is responsible for the device.
     HandOver {
-        /// The home node of the frame.
+        /// The node that is responsible for the device and will process the frame.
         to: NodeId,
-        /// The reception that is forwarded.
+        /// The frame and its radio metadata, as one gateway reported them.
         uplink: Box<Uplink>,
     },
-    /// Show this result to people who run `tern watch`, and count it in the metrics.
+    /// Show the outcome of processing a frame in `tern watch`, and count the outcome in the
+    /// metrics.
     Verdict(Verdict),
     /// Record in the metrics how long it took to accept or answer a frame.
     Reached {
-        /// The step that the frame has reached.
+        /// The processing step that the frame has reached.
         step: Step,
-        /// Time that passed between the arrival of a copy of the frame and this step. [`Step`] says
-        /// from which copy of the frame the time is measured.
+        /// Time elapsed from the frame's arrival until the processing step given in `step`. A frame
+        /// can arrive several times, once from each gateway that heard it. See the variants of
+        /// [`Step`] for which gateway's copy of the frame starts the clock.
         after: Duration,
     },
-    /// Publish a `log` event to the MQTT clients of this node only, without a row in the event log.
-    /// The state machine limits the rate of `log` events that have no row in the event log.
+    /// Publish a `log` event to this node's own MQTT clients, without storing it in the replicated
+    /// event log. The MAC state machine limits how often it emits these `log` events.
     Log(LogEvent),
 }
 
-/// A step in the handling of a frame.
+/// A milestone in the processing of a frame, used for latency metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// This node has applied the log's decision to accept the frame. The time until the acceptance
-    /// is measured from the arrival of the first copy of the frame.
+    /// This node has applied the Raft log entry that accepts the frame. The latency is measured
+    /// from the moment when the first gateway's report of the frame arrived.
     Accepted,
-    /// This node has asked the first gateway to send the answer. The time until the request is
-    /// measured from the arrival of the copy that this gateway sent.
+    /// This node has made its first attempt to send the response through a gateway. Several
+    /// gateways can deliver the same uplink, and the node chooses one of them for the response. The
+    /// latency is measured from the moment when the uplink arrived from the chosen gateway.
     Answered,
 }
 
@@ -101,48 +112,52 @@ pub enum CounterKind {
     Application,
 }
 
-/// The position in a granted range: all counter values below `next_unused` are used.
+/// Records how much of a reserved range of downlink frame counters has been used. Within the
+/// reserved range, every frame counter below `next_unused` has been used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CursorWrite {
-    /// The device whose downlinks use these counter values.
+    /// The device for which the frame counters are reserved.
     pub dev_eui: DevEui,
-    /// Epoch of the device's session.
+    /// Identifies the device session for which the frame counters are reserved.
     pub session_epoch: SessionEpoch,
-    /// The downlink counter to which the values belong.
+    /// Which of the session's two downlink counters this record applies to.
     pub counter: CounterKind,
-    /// Epoch of the granted range that contains the downlink counter values.
+    /// Identifies the reserved range of frame counters. Each new range has a higher `home_epoch`
+    /// than the device's previous range.
     pub home_epoch: u32,
-    /// First unused counter value of the granted range.
+    /// The first unused frame counter in the reserved range.
     pub next_unused: u32,
-    /// Identifies this write to the disk.
+    /// Identifies this disk write when the caller reports its completion.
     pub token: u64,
 }
 
-/// A frame that a node must keep until the log has decided about it.
+/// An uplink that a node must buffer on disk until the cluster has accepted or rejected it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HoldWrite {
     /// Identifies the frame.
     pub name: FrameName,
     /// The encoded [`AcceptUplink`].
     pub frame: Bytes,
-    /// The node that proposes the frame first.
+    /// The node with primary responsibility for submitting the buffered frame to the Raft log.
     pub keeper: NodeId,
-    /// Another node that must keep the frame, too; `None` if none is needed or none can be reached.
+    /// A second node that must also store the frame, as a backup. This field is `None` if a second
+    /// copy is not required, or if no other node is reachable.
     pub second: Option<NodeId>,
-    /// Identifies this write to the disk.
+    /// Identifies this disk write when the caller reports its completion.
     pub token: u64,
 }
 
-/// A `log` event that is not stored in the replicated log.
+/// A diagnostic message for a device's application. The node publishes the message as a `log`
+/// event, but does not replicate it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEvent {
-    /// The device whose application gets the event.
+    /// The device that the event is about. The event is delivered to that device's application.
     pub dev_eui: DevEui,
     /// Severity of the `log` event.
     pub level: LogLevel,
     /// The code of the `log` event.
     pub code: LogCode,
-    /// Description of the event for people.
+    /// Human-readable description of the event.
     pub description: String,
 }
 
@@ -153,27 +168,27 @@ pub enum LogLevel {
     Info,
     /// The event reports something that an operator should check.
     Warning,
-    /// The event reports a loss, such as a downlink that was not sent.
+    /// The event reports that data was lost, for example because a downlink could not be sent.
     Error,
 }
 
-/// Reports one thing that happened to a frame, for `tern watch` and the metrics.
+/// A report about the processing of a frame. The reports feed `tern watch` and the metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// Wall time of the reported event.
+    /// Wall-clock time of the reported event.
     pub at: WallTime,
     /// The device that sent the frame or should receive it.
     pub dev_eui: DevEui,
     /// The gateway that was involved, if there is one.
     pub gateway: Option<GatewayEui>,
-    /// What happened to the frame.
+    /// Describes what happened to the frame.
     pub what: What,
 }
 
-/// What has happened to a frame, for operators and metrics.
+/// An outcome of processing a frame, as reported to operators and in the metrics.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum What {
-    /// The log accepted an uplink.
+    /// The cluster accepted an uplink.
     #[error(
         "uplink {f_cnt}{}, heard by {gateways} gateway{}{}",
         payload_text(*f_port, data), if *gateways == 1 { "" } else { "s" }, reset_text(*reset)
@@ -187,10 +202,11 @@ pub enum What {
         data: Bytes,
         /// Number of gateways that heard the frame before its deduplication window ended.
         gateways: usize,
-        /// Whether the device has restarted its frame counter.
+        /// Whether the device has reset its frame counter.
         reset: bool,
     },
-    /// The log does not decide about an uplink now. This node keeps the uplink.
+    /// The cluster is currently unable to commit an uplink. This node buffers the uplink on disk
+    /// until the cluster can commit it.
     #[error("uplink {f_cnt}{}, kept until the log decides", payload_text(*f_port, data))]
     Kept {
         /// Frame counter of the uplink.
@@ -200,13 +216,13 @@ pub enum What {
         /// The application payload, as the uplink event contains it.
         data: Bytes,
     },
-    /// This node had no room for all frames that wait for the log, and has dropped this one.
+    /// This node dropped an uplink because its buffer for uncommitted uplinks was full.
     #[error("uplink {f_cnt} lost: no room for more frames that wait")]
     Dropped {
         /// Frame counter of the uplink.
         f_cnt: u32,
     },
-    /// The log accepted an uplink that had to wait at this node.
+    /// The cluster accepted an uplink that this node had been buffering.
     #[error("uplink {f_cnt}{}, decided late", payload_text(*f_port, data))]
     Late {
         /// Frame counter of the uplink.
@@ -216,58 +232,61 @@ pub enum What {
         /// The application payload, as the uplink event contains it.
         data: Bytes,
     },
-    /// The log accepted the activation of a device.
+    /// The cluster accepted a device's join-request, activating the device.
     #[error("joined as {dev_addr}")]
     Joined {
-        /// The address that the activated device got.
+        /// The address assigned to the activated device.
         dev_addr: DevAddr,
     },
-    /// The log refused the frame, or this node refused it before it asked the log.
+    /// The frame was rejected, either by the replicated state machine or by this node before it
+    /// proposed the frame.
     #[error("{0}")]
     Refused(#[from] UplinkError),
-    /// The device repeated its last frame, more than a second after the log accepted it.
+    /// The device retransmitted its latest uplink. The retransmission arrived more than a second
+    /// after the first transmission was accepted.
     #[error("uplink {f_cnt} repeated{}", answer_text(*answered))]
     Repeated {
         /// Frame counter of the repeated uplink.
         f_cnt: u32,
-        /// Whether the node answers the repeated uplink.
+        /// Whether the node responds to the retransmission.
         answered: bool,
     },
     /// A gateway has accepted a downlink.
     #[error("downlink sent in RX{window}")]
     Sent {
-        /// Number of the receive window: 1 or 2.
+        /// The receive window: 1 for RX1 or 2 for RX2.
         window: u8,
         /// Frame counter of the downlink; `None` for a join-accept.
         f_cnt_down: Option<u32>,
     },
-    /// A gateway refused a downlink, or did not answer.
+    /// A gateway rejected a downlink or did not respond to the transmit request.
     #[error("gateway {}", refusal_text(*status))]
     GatewayRefused {
-        /// Number of the receive window: 1 or 2.
+        /// The receive window: 1 for RX1 or 2 for RX2.
         window: u8,
-        /// The gateway's refusal; `None` if the gateway did not answer.
+        /// The error that the gateway reported; `None` if the gateway did not respond.
         status: Option<TxStatus>,
     },
-    /// The node could not send an answer to a device.
+    /// The node could not send a downlink in response to a device's uplink.
     #[error("no downlink: {0}")]
     NotSent(#[from] NotSent),
-    /// The node gave up a frame, because the replicated log did not answer in time.
+    /// The node abandoned a frame because its proposal to the Raft log timed out.
     #[error("the log does not answer: frame given up")]
     GivenUp,
 }
 
-/// The reasons why the node could not send an answer to a device.
+/// The reasons why a node could not send a downlink in response to an uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotSent {
-    /// No gateway that heard the device can be reached.
+    /// The node cannot reach any of the gateways that received the uplink.
     #[error("no gateway path: {}", pull_text(*pull_age_s))]
     NoGatewayPath {
-        /// Seconds since the best gateway's last PULL_DATA; `None` if there was none.
+        /// Seconds since the gateway with the best signal last sent a PULL_DATA. `None` if no
+        /// PULL_DATA has been received from that gateway.
         pull_age_s: Option<u64>,
     },
-    /// No gateway that heard the device has reported the concentrator's counter. Without the
-    /// concentrator's counter, this node cannot tell a gateway when to send.
+    /// None of the gateways that received the uplink reported a concentrator timestamp (`tmst`).
+    /// The node needs a concentrator timestamp to tell a gateway when to transmit.
     #[error("the gateway does not tell its counter (tmst)")]
     NoCounter,
     /// Both receive windows of the device have passed.
@@ -276,19 +295,21 @@ pub enum NotSent {
     /// The node has tried all gateways and receive windows without success.
     #[error("no gateway accepted it")]
     Refused,
-    /// Each gateway is busy with another frame in both receive windows.
+    /// In both receive windows, every gateway is already scheduled to transmit.
     #[error("every gateway sends another frame at that time")]
     Busy,
-    /// The region's table has no receive window for this uplink.
+    /// The regional parameters define no valid receive window for this uplink.
     #[error("the region has no window for this uplink")]
     NoWindow,
     /// The downlink is too long for both receive windows.
     #[error("it is too long for both windows")]
     TooLarge,
-    /// The session has no downlink counter value left.
+    /// The session's downlink frame counter is exhausted.
     #[error("no downlink number is left: the device must join anew")]
     NoNumber,
-    /// The log does not decide, and another node has the device's downlink counter values.
+    /// This node cannot build a downlink, because it has no downlink frame counter to use. The
+    /// device's downlink frame counters are reserved for another node. The cluster cannot reserve
+    /// any counters for this node right now.
     #[error("without the log, only the node that holds the device's downlink numbers can answer")]
     NotGranted,
     /// This node cannot decrypt the session's keys, or does not have the AppSKey.

@@ -1,24 +1,25 @@
-//! The reasons why this node or the replicated log refuses a frame. Each variant of [`UplinkError`]
-//! is one value of the metric label `reason`. A node never proposes a frame that it has refused
-//! itself.
+//! The reasons why a frame can be rejected, either by this node or by the replicated state machine.
+//! Each variant of [`UplinkError`] corresponds to one value of the metric label `reason`. A frame
+//! that a node rejects locally is never proposed to the Raft log.
 
 use lorawan::{
     DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, MType, Modulation, ParseError,
 };
 
-/// The reason why a frame was refused.
+/// The reason why a frame was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UplinkError {
-    /// The gateway's radio found a wrong PHY checksum.
+    /// The frame failed the PHY CRC check in the gateway's radio.
     #[error("the radio's checksum is wrong")]
     Crc,
     /// The bytes are not a LoRaWAN frame.
     #[error("not a LoRaWAN frame: {0}")]
     Parse(#[from] ParseError),
-    /// No device sends frames of this type, or this version of Tern does not support them.
+    /// The frame's message type is either one that devices never send, or one that this version of
+    /// Tern does not support.
     #[error("frames of type {mtype:?} are not served")]
     Unserved {
-        /// Message type of the refused frame.
+        /// Message type of the rejected frame.
         mtype: MType,
     },
     /// The gateway that reported the frame is not registered.
@@ -27,10 +28,10 @@ pub enum UplinkError {
         /// EUI of the unregistered gateway.
         gateway: GatewayEui,
     },
-    /// No session has the device address of the frame.
+    /// No session uses the frame's DevAddr.
     #[error("no device has the address {dev_addr}")]
     UnknownDevAddr {
-        /// Device address in the refused frame.
+        /// Device address in the rejected frame.
         dev_addr: DevAddr,
         /// Whether the device address lies in this network's own range.
         ours: bool,
@@ -38,7 +39,7 @@ pub enum UplinkError {
     /// The MIC of the frame is wrong for every session with this device address.
     #[error("MIC wrong for {dev_addr}")]
     Mic {
-        /// Device address in the refused frame.
+        /// Device address in the rejected frame.
         dev_addr: DevAddr,
         /// The device with this address; `None` if several devices share it.
         dev_eui: Option<DevEui>,
@@ -49,31 +50,31 @@ pub enum UplinkError {
         /// DevEUI of the disabled device.
         dev_eui: DevEui,
     },
-    /// The session has a LoRaWAN version that this version of Tern does not support.
+    /// The session uses a LoRaWAN version that this version of Tern does not support.
     #[error("device {dev_eui} speaks LoRaWAN 1.1, which is not served yet")]
     Version {
-        /// The device that sent the refused frame.
+        /// The device that sent the rejected frame.
         dev_eui: DevEui,
     },
     /// The device or its session was deleted, or the device was disabled, while the node was
     /// handling the frame.
     #[error("device {dev_eui} or its session is gone")]
     Gone {
-        /// The device that sent the refused frame.
+        /// The device that sent the rejected frame.
         dev_eui: DevEui,
     },
     /// This node cannot decrypt the session's keys.
     #[error("the keys of device {dev_eui} cannot be opened")]
     KeysClosed {
-        /// The device that sent the refused frame.
+        /// The device that sent the rejected frame.
         dev_eui: DevEui,
     },
     /// The frame's counter is below that of the last accepted frame.
     #[error("FCnt {f_cnt} of device {dev_eui} is below {last}")]
     FCntTooLow {
-        /// The device that sent the refused frame.
+        /// The device that sent the rejected frame.
         dev_eui: DevEui,
-        /// Counter of the refused frame.
+        /// Counter of the rejected frame.
         f_cnt: u32,
         /// The counter of the last accepted frame.
         last: u32,
@@ -81,9 +82,9 @@ pub enum UplinkError {
     /// The frame's counter is too far above that of the last accepted frame.
     #[error("FCnt {f_cnt} of device {dev_eui} is more than 16384 above {last}")]
     FCntGap {
-        /// The device that sent the refused frame.
+        /// The device that sent the rejected frame.
         dev_eui: DevEui,
-        /// Counter of the refused frame.
+        /// Counter of the rejected frame.
         f_cnt: u32,
         /// The counter of the last accepted frame.
         last: u32,
@@ -91,23 +92,23 @@ pub enum UplinkError {
     /// The frame has the same counter as the last accepted frame, but different content.
     #[error("FCnt {f_cnt} of device {dev_eui} came before with other content")]
     FCntConflict {
-        /// The device that sent the refused frame.
+        /// The device that sent the rejected frame.
         dev_eui: DevEui,
-        /// Counter of the refused frame.
+        /// Counter of the rejected frame.
         f_cnt: u32,
     },
-    /// The region has no data rate with the modulation of the frame.
+    /// The frame's modulation does not match any of the region's data rates.
     #[error("{modulation:?} is no data rate of {region}")]
     DataRate {
-        /// Modulation of the refused frame.
+        /// Modulation of the rejected frame.
         modulation: Modulation,
         /// Name of the region.
         region: String,
     },
-    /// The device profile names a region that this version of Tern does not know.
+    /// The device profile specifies a region that this version of Tern does not support.
     #[error("device {dev_eui} is in region {region}, which is not known")]
     Region {
-        /// The device that sent the refused frame.
+        /// The device that sent the rejected frame.
         dev_eui: DevEui,
         /// Name of the unknown region.
         region: String,
@@ -120,8 +121,8 @@ pub enum UplinkError {
         /// JoinEUI in the join-request.
         join_eui: JoinEui,
     },
-    /// No registered device has the DevEUI of the join-request, but one has it in reverse byte
-    /// order.
+    /// The join-request's DevEUI is not registered, but the same DevEUI with its bytes reversed is
+    /// registered.
     #[error("join from {dev_eui}: DevEUI looks reversed")]
     DevEuiReversed {
         /// DevEUI in the join-request.
@@ -129,7 +130,7 @@ pub enum UplinkError {
         /// DevEUI of the registered device.
         registered: DevEui,
     },
-    /// The join-request names a different join server than the registered one.
+    /// The join-request's JoinEUI differs from the JoinEUI registered for the device.
     #[error("join from {dev_eui}: JoinEUI {seen} instead of {registered}")]
     JoinEui {
         /// The device that sent the join-request.
@@ -151,7 +152,7 @@ pub enum UplinkError {
         /// The device that sent the join-request.
         dev_eui: DevEui,
     },
-    /// The MIC of the join-request does not fit the device's root key.
+    /// The join-request fails the MIC check with the device's root key.
     #[error("join from {dev_eui}: MIC wrong")]
     JoinMic {
         /// The device that sent the join-request.
@@ -170,7 +171,8 @@ pub enum UplinkError {
     JoinNonceExhausted {
         /// The device that sent the join-request.
         dev_eui: DevEui,
-        /// The next JoinNonce, which does not fit into 24 bits.
+        /// The JoinNonce that the device would be given next. The value is too large for the 24-bit
+        /// field in a join-accept.
         next: JoinNonce,
     },
     /// This node is already handling the maximum number of frames.
@@ -213,8 +215,8 @@ impl UplinkError {
         }
     }
 
-    /// What an operator can do about the refusal, in one sentence; `None` if an operator cannot
-    /// help.
+    /// Returns a one-sentence suggestion for how an operator can fix this error, or `None` if there
+    /// is nothing an operator can do.
     #[must_use]
     pub fn remedy(&self) -> Option<String> {
         Some(match self {
@@ -261,7 +263,7 @@ impl UplinkError {
         })
     }
 
-    /// The device that the refusal concerns, if it is known.
+    /// The device whose frame was rejected, if the device is known.
     #[must_use]
     pub const fn dev_eui(&self) -> Option<DevEui> {
         match self {
@@ -292,7 +294,7 @@ impl UplinkError {
         }
     }
 
-    /// The device address that the refusal concerns, if the frame contains one.
+    /// The device address of the rejected frame, if this error records one.
     #[must_use]
     pub const fn dev_addr(&self) -> Option<DevAddr> {
         match self {
@@ -322,7 +324,8 @@ impl UplinkError {
         }
     }
 
-    /// Code of the `log` event about the refusal; `None` if the application gets no event.
+    /// Returns the `code` field for the `log` event about this error. Returns `None` if
+    /// applications are not notified of the error.
     #[must_use]
     pub(super) fn log_code(&self) -> Option<LogCode> {
         match self {
@@ -340,7 +343,8 @@ impl UplinkError {
             | Self::Unserved { .. }
             | Self::UnknownGateway { .. }
             | Self::UnknownDevAddr { .. }
-            // Several devices can share the address, so it is unknown which one sent the frame.
+            // Several devices can share a DevAddr, so a frame with a bad MIC cannot be attributed
+            // to any one device.
             | Self::Mic { .. }
             | Self::Disabled { .. }
             | Self::Version { .. }
@@ -355,26 +359,28 @@ impl UplinkError {
     }
 }
 
-/// The codes of the `log` events that the replicated log does not store. ChirpStack uses the same
-/// codes for its `log` events.
+/// The code of a `log` event. A node publishes these events directly to applications, without going
+/// through Raft. ChirpStack uses the same codes for its `log` events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogCode {
     /// A device could not activate over the air.
     Otaa,
     /// The MIC of an uplink is wrong.
     UplinkMic,
-    /// The counter of an uplink is not above the last one.
+    /// An uplink's frame counter is too low, too far ahead, or was already used for a different
+    /// frame.
     UplinkFCntReset,
-    /// A device repeated an uplink.
+    /// A device retransmitted an uplink.
     UplinkFCntRetransmission,
     /// A downlink was not sent.
     DownlinkGateway,
-    /// The session has no downlink counter value left.
+    /// The session's downlink frame counter is exhausted.
     FCntDown,
 }
 
 impl LogCode {
-    /// The code as the `log` event contains it.
+    /// Returns the string that represents this `LogCode` in a `log` event, for example
+    /// `UPLINK_MIC`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

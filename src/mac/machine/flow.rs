@@ -1,6 +1,8 @@
-//! Stores the frames that this node is handling. Each frame has a record, called its *flow*, from
-//! its first reception until no more copies are expected. A [`Link`] identifies the frame that
-//! waits for a certain reply or transmission. This module makes no decisions.
+//! Stores the frames that this node is handling. Each frame's processing state is stored in a
+//! record called a `Flow`. The node creates a `Flow` when a frame first arrives, and removes it
+//! when no more duplicates are expected. When a Raft proposal or a downlink transmission completes,
+//! the node uses a [`Link`] to find the frame that the result belongs to. This module only stores
+//! and indexes the records; it contains no protocol logic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,15 +18,15 @@ use crate::{
     SessionEpoch,
 };
 
-/// Maximum number of frames that a node handles at the same time. A node that handles the maximum
-/// number of frames refuses new frames.
+/// Maximum number of frames that a node can process concurrently. While a node is at this limit, it
+/// rejects new frames.
 pub(super) const FLOWS_MAX: usize = 32_768;
 
-/// Identifies a flow, the record of a frame that the node is handling. An identifier is never used
-/// twice.
+/// Identifies the record (`Flow`) that tracks one frame while the node processes it. Identifiers
+/// are never reused.
 pub(super) type FlowId = u64;
 
-/// Identifies a frame: receptions with the same key are copies of one frame.
+/// The lookup key for deduplication: receptions with equal `FlowKey`s are copies of the same frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FlowKey {
     Data { dev_eui: DevEui, epoch: SessionEpoch, f_cnt: u32, digest: Digest },
@@ -39,38 +41,46 @@ impl FlowKey {
     }
 }
 
-/// What the handling of a frame waits for: a reply of the log, or the end of a transmission.
+/// A pending operation that a frame is waiting on: either a Raft proposal or a downlink
+/// transmission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Link {
-    /// The log's reply to this proposal.
+    /// The frame is waiting for the reply to this Raft proposal.
     Request(RequestId),
-    /// The node waits until the answer's transmission has ended.
+    /// The node has responded to the frame with a downlink, and is waiting to learn whether the
+    /// transmission succeeded.
     Sending(SendingId),
 }
 
-/// One gateway's reception of a frame, and the time at which a node of the cluster received it.
+/// One gateway's reception of a frame, together with the time at which the gateway's report reached
+/// a node.
 #[derive(Clone, Debug)]
 pub(super) struct Heard {
     pub(super) reception: Reception,
     pub(super) received_at: Instant,
-    /// Data that the gateway's protocol needs back in the answer: see [`lorawan::Uplink::context`].
+    /// Opaque bytes that the node must copy into the downlink if it responds through this gateway;
+    /// see [`lorawan::Uplink::context`].
     pub(super) context: Bytes,
-    /// The node that received the frame from the gateway; `None` if that is this node.
+    /// The peer that forwarded the gateway's report to this node. `None` if the gateway sent its
+    /// report directly to this node.
     pub(super) via: Option<NodeId>,
-    /// Whether this reception differs from the first reception of the frame in channel or data
-    /// rate. A different channel or data rate means that the gateway heard another transmission of
-    /// the frame. A gateway that heard another transmission must not answer in the RX1 of the first
-    /// transmission.
+    /// Whether this reception has a different channel or data rate than the frame's first
+    /// reception. If two gateways report the same frame on different channels or data rates, the
+    /// device must have transmitted the frame twice. The node calculates the RX1 settings from the
+    /// first reception, so they are wrong for a reception on any other channel or data rate.
     pub(super) elsewhere: bool,
 }
 
 impl Heard {
-    /// Value of the gateway's counter at the end of the frame.
+    /// The gateway's microsecond counter (`tmst`) at the end of the frame.
     pub(super) const fn counter(&self) -> CounterSight {
         CounterSight { tmst: self.reception.tmst, at: self.received_at }
     }
 
-    /// Returns whether the gateway heard the transmission for which `window` was calculated.
+    /// Returns whether the gateway that reported this reception can respond to the device in
+    /// `window`. The RX1 settings depend on the channel and data rate of the frame's first
+    /// reception. A gateway that heard the frame on another channel or data rate therefore cannot
+    /// respond in RX1.
     pub(super) const fn precedes(&self, window: &Window) -> bool {
         window.number != 1 || !self.elsewhere
     }
@@ -85,19 +95,20 @@ pub(super) struct Flow {
     pub(super) heard: Vec<Heard>,
     pub(super) frequency_hz: u32,
     pub(super) modulation: Modulation,
-    /// Wall time at which this node began to handle the frame.
+    /// Wall-clock time at which this node began to handle the frame.
     pub(super) received_wall: WallTime,
     /// Monotonic time at which this node began to handle the frame.
     pub(super) opened_at: Instant,
     pub(super) body: Body,
     pub(super) stage: Stage,
-    /// Time at which the node stops waiting and continues to handle the frame. The node also stops
-    /// waiting when the log replies.
+    /// Timeout for the frame's current `Stage`. When the timeout expires, the node moves on to the
+    /// next step. If the cluster's reply arrives before the timeout, the node continues
+    /// immediately.
     pub(super) deadline: Instant,
     pub(super) links: Vec<Link>,
 }
 
-/// The kind of the frame, with the data that only this kind has.
+/// The data that is specific to the type of frame: a data uplink or a join-request.
 #[derive(Debug)]
 pub(super) enum Body {
     Data(Box<DataBody>),
@@ -107,13 +118,15 @@ pub(super) enum Body {
 /// A data frame that this node is handling.
 #[derive(Debug)]
 pub(super) struct DataBody {
-    /// The proposal that asks the log to accept the frame. At the end of the deduplication window,
-    /// the node adds the frame's receptions and the node's first unused downlink counter value.
+    /// The proposal that asks the cluster to accept the frame. When the deduplication window
+    /// closes, the node adds the gateway receptions to the proposal. The node also includes its
+    /// next unused downlink frame counter in the proposal.
     pub(super) accept: AcceptUplink,
-    /// Whether the frame repeats one that the log has accepted. The node answers a repeated frame
-    /// without a new proposal to the log.
+    /// Whether the frame is a retransmission of an uplink that the cluster has already accepted.
+    /// The node responds to a retransmission without proposing the uplink again.
     pub(super) repeat: bool,
-    /// Whether the device seems to have restarted its counter. Only the log decides about that.
+    /// Whether the device appears to have reset its frame counter. The replicated state machine
+    /// makes the final decision on whether the counter was reset.
     pub(super) resets: bool,
     pub(super) accepted_at: Option<Instant>,
     pub(super) grant: Option<Grant>,
@@ -124,42 +137,48 @@ pub(super) struct DataBody {
 pub(super) struct JoinBody {
     /// Data rate index of the join-request.
     pub(super) dr: u8,
-    /// The proposal to accept the join; `None` until the node has built it.
+    /// The Raft proposal for this activation, or `None` if the node has not built it yet.
     pub(super) join: Option<AcceptJoin>,
-    /// The join-accept, which is sent only after the log has accepted the join.
+    /// The join-accept, which is sent only after the cluster has committed the device's activation.
     pub(super) answer: Bytes,
-    /// Number of times that the node built the join-accept again, because the log had accepted
-    /// another join first.
+    /// Number of times the node has rebuilt the join-accept. The node must rebuild the join-accept
+    /// if a concurrent activation has used the same JoinNonce.
     pub(super) rebuilt: u8,
 }
 
-/// The stage that the handling of a frame has reached.
+/// The current stage in the processing of a frame.
 #[derive(Debug)]
 pub(super) enum Stage {
-    /// Another node is the frame's home node, and the log has not decided about the frame yet.
+    /// This node has forwarded the frame to the node responsible for the device (`home`), and is
+    /// waiting for the cluster to commit the frame.
     Away { home: NodeId },
-    /// The log has accepted the frame, and the node `home` answers the device. This node answers
-    /// the device only if the node `home` fails.
+    /// The cluster has accepted the frame, and this node expects another node (`home`) to respond
+    /// to the device. If that peer becomes unreachable, this node responds to the device instead.
     Watching { home: NodeId },
     /// The deduplication window is open: the node collects copies of the frame.
     Collecting,
-    /// The node has asked the log to accept the frame. `again`: whether the node repeats the
-    /// proposal at the deadline. `until`: time after which a decision of the log comes too late.
-    /// `may_keep`: whether the node writes the frame to the disk at the deadline.
+    /// The node has proposed the frame to the Raft log and is waiting for the result. `again`: if
+    /// true, the node resubmits its Raft proposal when `Flow::deadline` passes. `until`: the time
+    /// at which the node stops waiting for the cluster's reply. `may_keep`: if true, the node
+    /// buffers the frame on disk when `Flow::deadline` passes without a reply from the cluster.
     Deciding { request: RequestId, again: bool, until: Instant, may_keep: bool },
-    /// The frame is in the [`super::hold::Hold`], because the log has not decided about it in time.
-    /// At the deadline, the node answers the device without the log, if that is possible.
+    /// The cluster did not commit the uplink in time, so the node has buffered the uplink; see
+    /// [`super::hold::Hold`]. When `Flow::deadline` passes, the node tries to send the device an
+    /// ACK, even though the uplink is not committed yet. MAC requests and queued downlinks must
+    /// wait for a Raft commit.
     Keeping { request: RequestId, is_last_call: bool },
-    /// The log has accepted the frame, and the node waits for an answer from an application. Until
-    /// the deadline of the stage, the application can queue an answer.
+    /// The cluster has accepted the frame. The node delays its response briefly, to give
+    /// applications time to queue a downlink. If the application queues a downlink during the
+    /// pause, the node can send it in response to the same uplink.
     Waiting,
-    /// The node has asked the log to plan a downlink. `again` and `until`: see the stage
-    /// `Deciding`.
+    /// The node has asked the cluster to choose the downlink's contents and is waiting for the
+    /// result. `again`: if true, the node resubmits its Raft proposal when `Flow::deadline` passes.
+    /// `until`: the time at which the node stops waiting for the reply.
     Planning { request: RequestId, plan: PlanDownlink, again: bool, until: Instant },
-    /// The node is sending the answer: see [`super::sending`].
+    /// The node is sending the downlink in response to the frame; see [`super::sending`].
     Sending,
-    /// The frame is fully handled. The node remembers the frame for a while, so that it recognises
-    /// copies.
+    /// The frame is fully handled. The node remembers the frame for a while in order to recognise
+    /// duplicates.
     Done,
 }
 
@@ -198,13 +217,14 @@ impl Flows {
         self.by_id.values()
     }
 
-    /// Adds the record of a frame, which can then be found by its key and by the frame's bytes.
+    /// Adds the record for a new frame, and indexes it by its `FlowKey` and by the frame's bytes.
     pub(super) fn open(&mut self, flow: Flow) {
         self.last_id += 1;
         let id = self.last_id;
         if sabotage::planted(Bug::DevNonceOutsideApply) && matches!(flow.body, Body::Join(_)) {
-            // The planted bug makes the node handle each copy of a join-request as a new frame. The
-            // result is the same as if each copy had reached a different node.
+            // This planted bug makes the node treat each duplicate of a join-request as a new
+            // frame. The effect is the same as if several nodes had each received the join-request
+            // and processed it independently.
             return self.put(id, flow);
         }
         self.by_key.insert(flow.key, id);
@@ -217,38 +237,40 @@ impl Flows {
         self.by_id.get_mut(self.by_frame.get(frame)?)
     }
 
-    /// Finds the record of the frame with this key. Copies of a frame have the same key, even if
-    /// their MICs differ.
+    /// Finds a frame's record by its deduplication key. A retransmission has the same deduplication
+    /// key as the original, even if its FOpts and MIC have changed.
     pub(super) fn of_key(&mut self, key: &FlowKey) -> Option<&mut Flow> {
         self.by_id.get_mut(self.by_key.get(key)?)
     }
 
-    /// Removes and returns the record of the frame that waits for `link`. The caller must return
-    /// the record with [`Self::put`] or end it with [`Self::close`].
+    /// Removes and returns the `Flow` that `link` refers to. A `Link` identifies a Raft proposal or
+    /// a downlink transmission. The caller must either reinsert the record with [`Self::put`] or
+    /// discard it with [`Self::close`].
     pub(super) fn take(&mut self, link: Link) -> Option<(FlowId, Flow)> {
         self.take_id(*self.by_link.get(&link)?)
     }
 
-    /// Removes and returns the record whose deadline passed first. The caller must return the
-    /// record with [`Self::put`] or end it with [`Self::close`].
+    /// Removes and returns the record with the earliest deadline, if that deadline has expired. The
+    /// caller must either reinsert the record with [`Self::put`] or discard it with
+    /// [`Self::close`].
     pub(super) fn take_due(&mut self, now: Instant) -> Option<(FlowId, Flow)> {
         let (deadline, id) = *self.deadlines.first()?;
         if deadline > now { None } else { self.take_id(id) }
     }
 
-    /// Removes and returns the record of the frame with these bytes. The caller must return the
-    /// record with [`Self::put`] or end it with [`Self::close`].
+    /// Removes and returns the record of the frame with these bytes. The caller must either
+    /// reinsert the record with [`Self::put`] or discard it with [`Self::close`].
     pub(super) fn take_frame(&mut self, frame: &Bytes) -> Option<(FlowId, Flow)> {
         self.take_id(*self.by_frame.get(frame)?)
     }
 
-    /// Removes and returns the record of the frame with this key. The caller must return the record
-    /// with [`Self::put`] or end it with [`Self::close`].
+    /// Removes and returns the record of the frame with this `FlowKey`. The caller must either
+    /// reinsert the record with [`Self::put`] or discard it with [`Self::close`].
     pub(super) fn take_key(&mut self, key: &FlowKey) -> Option<(FlowId, Flow)> {
         self.take_id(*self.by_key.get(key)?)
     }
 
-    /// Returns the frames for which another node, `node`, is responsible.
+    /// Returns the IDs of all frames that this node expects the given peer to process or answer.
     pub(super) fn of_home(&self, node: NodeId) -> Vec<FlowId> {
         let theirs = |flow: &Flow| match flow.stage {
             Stage::Away { home } | Stage::Watching { home } => home == node,
@@ -269,7 +291,8 @@ impl Flows {
         Some((id, flow))
     }
 
-    /// Stores a new or changed record of a frame.
+    /// Stores the processing state of a frame. Call this to add a new record, or to put back a
+    /// record that was taken out for modification.
     pub(super) fn put(&mut self, id: FlowId, flow: Flow) {
         self.deadlines.insert((flow.deadline, id));
         for link in &flow.links {
@@ -279,7 +302,7 @@ impl Flows {
         assert!(taken.is_none(), "a flow that was taken out is put back once");
     }
 
-    /// Removes the record of a finished frame from the indexes.
+    /// Discards the record of a fully processed frame, so that lookups no longer find the frame.
     pub(super) fn close(&mut self, id: FlowId, flow: &Flow) {
         if self.by_key.get(&flow.key) == Some(&id) {
             self.by_key.remove(&flow.key);
@@ -292,8 +315,9 @@ impl Flows {
         }
     }
 
-    /// Gives the record of a frame a new key. A frame needs a new key when the log raises the
-    /// session's epoch.
+    /// Changes a frame's lookup key. The node uses this key to recognise duplicates of the frame.
+    /// The key includes the device's session, so the key changes when the device resets its frame
+    /// counter and starts a new session.
     pub(super) fn rekey(&mut self, id: FlowId, flow: &mut Flow, key: FlowKey) {
         if self.by_key.get(&flow.key) == Some(&id) {
             self.by_key.remove(&flow.key);
@@ -302,7 +326,8 @@ impl Flows {
         self.by_key.insert(key, id);
     }
 
-    /// The earliest deadline of all frames, and the reason for it.
+    /// Returns the earliest deadline of any frame, together with a label that describes what the
+    /// frame is waiting for.
     pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
         let (deadline, id) = *self.deadlines.first()?;
         let reason = self.by_id.get(&id).map_or("flow", |flow| flow.stage.reason());

@@ -1,8 +1,9 @@
-//! Keeps the frames that the log has not decided in time. The state machine writes each kept frame
-//! to the disk, and proposes it again when the log decides again.
+//! A buffer for uplinks that the cluster could not commit in time. The node also writes each
+//! buffered uplink to disk. When the cluster regains a quorum, the node submits the uplink to the
+//! Raft log again.
 //!
-//! This module only stores the frames and finds them again. The module `holding` says what happens
-//! to them.
+//! This module only stores and indexes the buffered uplinks. The logic that buffers, acknowledges
+//! and retries these uplinks is in the `holding` module.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,41 +16,44 @@ use crate::{AcceptUplink, Digest, NodeId, RequestId, SessionEpoch};
 
 /// Default of [`super::MacConfig::hold_bytes`].
 pub const HOLD_BYTES_DEFAULT: usize = 256 << 20;
-/// Approximate memory that a kept frame needs in addition to its encoded proposal, in bytes.
+/// Approximate memory overhead of each buffered uplink, in bytes, on top of its encoded proposal.
 const FRAME_OVERHEAD: usize = 400;
-/// Maximum number of kept frames that are proposed at the same time. New frames wait for at most
-/// this many old ones.
+/// Maximum number of buffered uplinks that can have a Raft proposal in flight at the same time. The
+/// limit keeps a large backlog from delaying the proposals for newly received uplinks.
 const PROPOSED_MAX: usize = 128;
-/// The node looks at this many waiting frames to find a device without an unanswered proposal.
+/// Maximum number of buffered uplinks to scan when choosing the next one to submit to Raft. The
+/// scan skips devices that already have a proposal in flight.
 const LOOKED_AT_MAX: usize = 256;
-/// Highest count of old frames that a node reports.
+/// Upper limit on the reported number of overdue uplinks. An uplink is overdue if it has waited too
+/// long for a Raft commit. The node reports the number of overdue uplinks as its backlog.
 const BACKLOG_MAX: usize = 1_000;
 
-/// Identifies a kept frame on all nodes.
+/// A cluster-wide identifier for a buffered uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FrameName {
     /// The device that sent the frame.
     pub dev_eui: DevEui,
-    /// Epoch of the session whose keys verified the frame.
+    /// Identifies the device session whose keys verified the frame.
     pub session_epoch: SessionEpoch,
-    /// The uplink frame counter with all 32 bits.
+    /// The full 32-bit uplink frame counter.
     pub f_cnt: u32,
     /// Digest that distinguishes the frame from others with the same frame counter.
     pub digest: Digest,
 }
 
 impl FrameName {
-    /// Length of an encoded name in bytes.
+    /// Length of an encoded `FrameName`, in bytes.
     pub const LEN: usize = 32;
 
-    /// Returns the name of the frame that `accept` is about.
+    /// Returns the identifier of the uplink contained in the proposal `accept`.
     #[must_use]
     pub const fn of(accept: &AcceptUplink) -> Self {
         let AcceptUplink { dev_eui, session_epoch, f_cnt, digest, .. } = *accept;
         Self { dev_eui, session_epoch, f_cnt, digest }
     }
 
-    /// Encodes the name. The order of encoded names is the order of the names.
+    /// Encodes the identifier as bytes. The encoded identifiers sort in the same order as the
+    /// `FrameName` values.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
@@ -60,7 +64,7 @@ impl FrameName {
         bytes
     }
 
-    /// Decodes a name; `None` if it has the wrong length.
+    /// Decodes an identifier from bytes. Returns `None` if `bytes` has the wrong length.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let bytes: &[u8; Self::LEN] = bytes.try_into().ok()?;
@@ -75,48 +79,59 @@ impl FrameName {
     }
 }
 
-/// The second copy of a kept frame, on another node.
+/// Whether another node has stored a backup copy of a buffered uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Second {
-    /// No other node can be reached.
+    /// There is no backup copy, because no other node is reachable.
     Impossible,
-    /// Another node was asked to keep the frame.
+    /// Another node has been asked to store a backup copy, but has not confirmed it yet.
     Asked,
-    /// The frame is on the disk of another node.
+    /// Another node has confirmed that it wrote a backup copy of the uplink to disk.
     Kept,
 }
 
-/// A frame that waits for the log.
+/// An uplink that is buffered until the cluster can commit it.
 #[derive(Clone, Debug)]
 pub(super) struct Held {
     /// The encoded [`AcceptUplink`].
     pub(super) frame: Bytes,
     pub(super) received_at: WallTime,
-    /// The node that proposes the frame first. Another node keeps only the second copy.
+    /// The node with primary responsibility for proposing the uplink to the Raft log. If `keeper`
+    /// is a peer, this node holds only a backup copy of the uplink.
     pub(super) keeper: NodeId,
-    /// Earliest time at which this node proposes the frame.
+    /// This node must not propose the uplink before this time. If this node holds only a backup
+    /// copy, the delay gives the primary node time to propose the uplink first.
     pub(super) due: Instant,
     pub(super) on_disk: bool,
     pub(super) second: Second,
-    /// Whether the device may have got an acknowledgement. Such a frame is never dropped.
+    /// Whether the device might have received an acknowledgement for this uplink. An uplink that
+    /// might have been acknowledged is never evicted from the buffer.
     pub(super) promised: bool,
-    /// Whether people were told that the frame waits.
+    /// Whether the node has told operators and applications that this uplink is waiting to be
+    /// committed.
     pub(super) told: bool,
-    /// Whether the log has refused the frame because of newer ones, or was away for seconds.
+    /// Whether the node marks this uplink as a late arrival (`late`) when it proposes the uplink.
+    /// The `late` flag allows the cluster to accept an uplink even after it has accepted newer
+    /// ones. If the cluster rejects the uplink because its frame counter is too low, the node
+    /// proposes the uplink again, marked as a late arrival. The node also sets the flag after an
+    /// outage of several seconds.
     pub(super) late: bool,
-    /// Identifies the proposals about the frame; `None` before the first one. All proposals have
-    /// the same identifier, so that the log answers them only once.
+    /// The request ID used to propose this uplink to the Raft log; `None` until the first attempt.
+    /// Every retry for this uplink reuses the same request ID, so the cluster processes the
+    /// proposal only once.
     pub(super) request: Option<RequestId>,
-    /// Whether a proposal about the frame is unanswered.
+    /// Whether a proposal for this uplink is in flight.
     pub(super) is_asked: bool,
-    /// The node's first unused downlink counter value at the time of the last proposal.
+    /// This node's next unused downlink frame counter at the time when it last proposed this
+    /// uplink. The proposal carried this counter in `AcceptUplink::cursor`.
     pub(super) cursor: Option<u32>,
 }
 
 impl Held {
-    /// Makes a frame that is not on the disk yet, and that nobody has answered or proposed.
+    /// Creates the buffer entry for an uplink that has not yet been written to disk, acknowledged
+    /// or proposed.
     ///
-    /// * `frame`: the encoded form of `accept`.
+    /// * `frame`: the uplink, encoded as an `AcceptUplink`.
     pub(super) const fn new(
         received_at: WallTime,
         frame: Bytes,
@@ -140,41 +155,43 @@ impl Held {
     }
 }
 
-/// Numbers about the kept frames, for people.
+/// Statistics about a node's buffered uplinks, for display to operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HoldFigures {
-    /// Number of frames that wait for the log.
+    /// Number of uplinks that are buffered until the cluster can commit them.
     pub frames: usize,
-    /// Number of these frames whose devices may have got an acknowledgement.
+    /// Number of buffered uplinks that might already have been acknowledged to the device.
     pub promised: usize,
-    /// Memory that the frames need, in bytes.
+    /// Memory used by the buffered uplinks, in bytes.
     pub bytes: usize,
-    /// Time at which the oldest frame was received.
+    /// Time at which the oldest buffered uplink was received.
     pub since: Option<WallTime>,
-    /// Number of unacknowledged frames that were dropped since the start, because there was no
-    /// room.
+    /// Number of uplinks that this node has dropped since booting because the buffer was full. The
+    /// node never drops an uplink for which it has sent the device an ACK.
     pub dropped: u64,
 }
 
-/// All kept frames of this node.
+/// The buffer of uplinks that this node is holding until the cluster can commit them.
 #[derive(Debug)]
 pub(super) struct Hold {
     frames: BTreeMap<FrameName, Held>,
-    /// The frames without an unanswered proposal, oldest first.
+    /// The buffered uplinks that still need to be proposed or retried, oldest first.
     waiting: BTreeSet<(WallTime, FrameName)>,
-    /// The frames without an acknowledgement, oldest first.
+    /// The uplinks that can be evicted, oldest first. The node has not acknowledged these uplinks,
+    /// so dropping them breaks no promise to a device.
     droppable: BTreeSet<(WallTime, FrameName)>,
     by_request: BTreeMap<RequestId, FrameName>,
     by_token: BTreeMap<u64, FrameName>,
-    /// The devices with an unanswered proposal about a waiting frame.
+    /// The devices whose buffered uplink is currently being proposed to Raft.
     busy: BTreeSet<DevEui>,
     bytes: usize,
     limit: usize,
     dropped: u64,
     last_token: u64,
-    /// Time since which the log decides; `None` while it does not.
+    /// Time at which the cluster last became able to commit proposals; `None` while the cluster has
+    /// no quorum.
     pub(super) deciding_since: Option<Instant>,
-    /// Time at which the node next proposes kept frames.
+    /// Time of the node's next attempt to propose buffered uplinks to the Raft log.
     pub(super) look_at: Option<Instant>,
 }
 
@@ -220,23 +237,25 @@ impl Hold {
         }
     }
 
-    /// Counts the frames of the node `own` that were due at `until` or earlier, up to
-    /// [`BACKLOG_MAX`]. Copies for other nodes do not count.
+    /// Counts this node's buffered uplinks whose `due` time is at or before `until`. The count is
+    /// capped at [`BACKLOG_MAX`]. Backup copies of other nodes' uplinks are not counted.
     pub(super) fn backlog(&self, own: NodeId, until: Instant) -> usize {
         let old = self.frames.values().filter(|held| held.keeper == own && held.due <= until);
         old.take(BACKLOG_MAX).count()
     }
 
-    /// Returns whether no frame of the device with a higher counter value is kept.
+    /// Returns false if the buffer contains an uplink from the same device with a higher frame
+    /// counter.
     pub(super) fn is_newest(&self, name: &FrameName) -> bool {
         let above =
             FrameName { f_cnt: name.f_cnt.saturating_add(1), digest: Digest([0; 16]), ..*name };
         self.frames.range(above..).next().is_none_or(|(other, _)| other.dev_eui != name.dev_eui)
     }
 
-    /// Adds a frame. If there is no room, drops frames without an acknowledgement, oldest first.
+    /// Adds an uplink to the buffer. If the buffer is full, the node evicts the oldest uplinks to
+    /// make room. An uplink is never evicted if the device might have received an ACK for it.
     ///
-    /// * Returns the dropped frames; `None` if the new frame does not fit.
+    /// * Returns the evicted uplinks, or `None` if the new uplink does not fit.
     pub(super) fn insert(&mut self, name: FrameName, held: Held) -> Option<Vec<(FrameName, Held)>> {
         let size = held.frame.len() + FRAME_OVERHEAD;
         let mut dropped = Vec::new();
@@ -250,8 +269,10 @@ impl Hold {
         Some(dropped)
     }
 
-    /// Adds a frame even if there is no room. A frame that was on the disk when the node started
-    /// may have an acknowledgement, and the limit may be lower than before.
+    /// Adds an uplink to the buffer, ignoring the buffer's size limit. The node uses this method to
+    /// reload uplinks from disk at boot. The node might have acknowledged any of those uplinks
+    /// before it restarted. An acknowledged uplink must not be dropped, even if the operator has
+    /// lowered the buffer's size limit.
     pub(super) fn take_in(&mut self, name: FrameName, held: Held) {
         self.remove(&name);
         self.bytes += held.frame.len() + FRAME_OVERHEAD;
@@ -287,21 +308,22 @@ impl Hold {
         Some(held)
     }
 
-    /// Returns a new identifier for a write of this frame to the disk.
+    /// Allocates a token to track the write that stores this uplink on disk. Pass the token to
+    /// `written` when the write is durable.
     pub(super) fn token(&mut self, name: FrameName) -> u64 {
         self.last_token += 1;
         self.by_token.insert(self.last_token, name);
         self.last_token
     }
 
-    /// Records that a write to the disk is durable.
+    /// Records that the disk write identified by `token` is durable.
     pub(super) fn written(&mut self, token: u64) -> Option<FrameName> {
         let name = self.by_token.remove(&token)?;
         self.frames.get_mut(&name)?.on_disk = true;
         Some(name)
     }
 
-    /// Records that the device may have got an acknowledgement of the frame.
+    /// Records that the device might have received an acknowledgement for the uplink.
     pub(super) fn promise(&mut self, name: &FrameName) {
         if let Some(held) = self.frames.get_mut(name) {
             held.promised = true;
@@ -309,8 +331,9 @@ impl Hold {
         }
     }
 
-    /// Returns the frame that this proposal was about, and forgets the proposal. The frame waits
-    /// for another proposal until it is removed.
+    /// Marks a proposal as no longer in flight, and returns the identifier of the proposed uplink.
+    /// The uplink stays in the buffer and will be proposed again later, unless the caller calls
+    /// `remove`.
     pub(super) fn answered(&mut self, request: RequestId) -> Option<FrameName> {
         let name = self.by_request.remove(&request)?;
         let held = self.frames.get_mut(&name)?;
@@ -320,7 +343,7 @@ impl Hold {
         Some(name)
     }
 
-    /// Records a new proposal about a frame.
+    /// Marks a buffered uplink as submitted to the Raft log and awaiting a reply.
     pub(super) fn proposed(&mut self, name: &FrameName, request: RequestId, cursor: Option<u32>) {
         let Some(held) = self.frames.get_mut(name) else { return };
         (held.request, held.is_asked, held.cursor) = (Some(request), true, cursor);
@@ -329,10 +352,10 @@ impl Hold {
         self.busy.insert(name.dev_eui);
     }
 
-    /// Finds the next frame to propose. Each device has at most one unanswered proposal, so that
-    /// the log gets its frames in order.
+    /// Finds the next buffered uplink to submit to the Raft log. Each device has at most one
+    /// proposal in flight, so that the device's uplinks reach the Raft log in order.
     ///
-    /// * `is_due`: whether this node proposes the frame now.
+    /// * `is_due`: a predicate that returns whether an uplink is ready to be proposed now.
     pub(super) fn next(&self, is_due: impl Fn(&Held) -> bool) -> Option<FrameName> {
         if self.busy.len() >= PROPOSED_MAX {
             return None;
@@ -344,13 +367,13 @@ impl Hold {
         })
     }
 
-    /// Returns whether a frame waits for a proposal.
+    /// Returns whether any buffered uplink still needs to be proposed or retried.
     pub(super) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 }
 
-/// Pause before the node proposes a kept frame again after a failure.
+/// Delay before the node retries a failed proposal for a buffered uplink.
 pub(super) const HELD_RETRY: Duration = Duration::from_millis(100);
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
-//! Keeps a frame on the disk while the log cannot decide about it, and acknowledges it from the
-//! downlink counter values that the log has granted earlier.
+//! Buffers uplinks on disk while the cluster cannot commit them. A node can acknowledge an uplink
+//! even without a quorum. The ACK takes its downlink frame counter from a range that the cluster
+//! reserved for the node in advance.
 //!
-//! A node need not know whether it is cut off. The log normally decides within a few milliseconds.
-//! If it has not decided after [`HOLD_AFTER`], the node writes the frame to its disk and asks
-//! another node to do the same. Then it answers the device in time, if the answer needs no decision
-//! of the log. When the log decides again, the node proposes its kept frames, oldest first.
+//! A node does not need to detect whether it is partitioned from the cluster. The cluster normally
+//! commits an uplink within a few milliseconds. If an uplink is not committed within
+//! [`HOLD_AFTER`], the node writes the uplink to disk and asks another node to store a backup copy.
+//! After buffering an uplink, the node can acknowledge it in the device's usual receive windows.
+//! MAC requests and queued downlinks must wait for a Raft commit. When the cluster regains a
+//! quorum, the node proposes its buffered uplinks to the Raft log, oldest first.
 
 use std::collections::BTreeMap;
 
@@ -23,23 +26,29 @@ use super::hold::{FrameName, HELD_RETRY, Held, Second};
 use super::views::Devices;
 use crate::{AcceptUplink, NodeId, RequestId, UplinkReply};
 
-/// Time that the log has for its decision before the node keeps the frame.
+/// How long a node waits for the cluster to commit an uplink before it buffers the uplink on disk.
 pub(super) const HOLD_AFTER: Duration = Duration::from_millis(50);
-/// Time between the last attempt to answer a kept frame and the last moment at which a gateway can
-/// still be asked. The downlink counter value must reach the disk in this time.
+/// Safety margin before a downlink's deadline. When only this much time remains, the node stops
+/// waiting for a Raft commit and responds to the device. The deadline is the latest time at which
+/// the node can pass the downlink to a gateway. This duration must be long enough to write the
+/// downlink's frame counter to disk.
 pub(super) const LAST_CALL: Duration = Duration::from_millis(60);
-/// A node with the second copy of a frame leaves the proposal to the first node for this time.
+/// A node that holds a backup copy of an uplink waits this long before proposing the uplink to the
+/// cluster. The delay gives the original node a chance to propose the uplink first.
 const KEEPER_PATIENCE: Duration = Duration::from_secs(5);
-/// A frame that has waited for this time can no longer be answered.
+/// A buffered uplink is considered overdue after this long. Overdue uplinks are reported as the
+/// node's backlog. By then, it is too late to respond to the device.
 const BACKLOG_AFTER: Duration = Duration::from_secs(2);
-/// Time for which the log must have decided again before the node proposes its kept frames. The
-/// node first applies what the others have decided.
+/// After the cluster regains a quorum, the node waits this long before it proposes its buffered
+/// uplinks. The delay lets the node catch up on the Raft log entries that the other nodes have
+/// committed in the meantime.
 const SETTLES_IN: Duration = Duration::from_millis(500);
-/// A frame that has waited longer than this is late: the receive windows of its device are over.
+/// An uplink that has been buffered for longer than this is marked as late, because the device's
+/// receive windows have closed.
 pub(super) const LATE_AFTER: Duration = Duration::from_secs(2);
 
 impl Mac {
-    /// Records whether the log decides.
+    /// Records whether the cluster currently has a quorum and can commit proposals.
     pub fn handle_quorum(&mut self, now: Now, decides: bool) {
         let hold = &mut self.hold;
         match (decides, hold.deciding_since) {
@@ -56,9 +65,11 @@ impl Mac {
         }
     }
 
-    /// Writes a frame to the disk, because the log has not decided about it in time.
+    /// Buffers an uplink on disk so that it is not lost. Call this when the cluster has not
+    /// committed the uplink in time.
     ///
-    /// * `request`: the unanswered proposal about the frame; `None` if it has failed.
+    /// * `request`: the ID of the proposal for this uplink. `is_asked`: whether the proposal is
+    ///   still in flight. The value is false if the proposal has failed.
     pub(super) fn keep(
         &mut self,
         now: Now,
@@ -91,16 +102,16 @@ impl Mac {
         true
     }
 
-    /// Time at which the node answers a frame: the deduplication window has ended, and applications
-    /// have had time to queue a downlink.
+    /// Returns the time at which the node should respond to an uplink. By then the deduplication
+    /// window has closed, and applications have had time to queue a downlink.
     pub(super) fn answer_at(&self, flow: &Flow) -> Instant {
         flow.opened_at + self.config.dedup + self.config.downlink_wait
     }
 
-    /// Adds a frame to the hold, and writes it to the disk.
+    /// Adds an uplink to the in-memory buffer, and requests that the uplink be written to disk.
     ///
-    /// * `second`: another node that must keep the frame, too.
-    /// * Returns false if there is no room.
+    /// * `second`: another node that must store a backup copy of the uplink.
+    /// * Returns false if the buffer has no room for the uplink.
     fn hold_frame(
         &mut self,
         now: Now,
@@ -112,7 +123,8 @@ impl Mac {
         let Some(dropped) = self.hold.insert(name, held) else { return false };
         for (name, held) in dropped {
             self.effects.push_back(Effect::Forget { name, outcome: held.told.then_some(false) });
-            // Another node has the first copy of its own frames.
+            // Do not report an uplink as lost if this node has only evicted a backup copy. If this
+            // node drops its backup copy of an uplink, another node still has the original.
             if held.keeper == self.config.home {
                 self.verdict(now, name.dev_eui, None, What::Dropped { f_cnt: name.f_cnt });
             }
@@ -128,10 +140,11 @@ impl Mac {
         true
     }
 
-    /// Call this when the write of a kept frame is durable.
+    /// Call this when a buffered uplink has been durably written to disk.
     ///
-    /// * Returns the frame and the node that proposes it first. If that is another node, the caller
-    ///   must tell it that this node has kept the frame.
+    /// * Returns the uplink's identifier and the node that must submit the uplink to the Raft log.
+    ///   If this node stored the uplink as a backup for a peer, the caller must send that peer a
+    ///   confirmation.
     pub fn handle_held(&mut self, now: Now, token: u64) -> Option<(FrameName, NodeId)> {
         let name = self.hold.written(token)?;
         let keeper = self.hold.get(&name)?.keeper;
@@ -139,7 +152,7 @@ impl Mac {
         Some((name, keeper))
     }
 
-    /// Call this when another node has reported that it keeps the frame, too.
+    /// Call this when another node confirms that it has stored a backup copy of a buffered uplink.
     pub fn handle_held_elsewhere(&mut self, now: Now, name: &FrameName) {
         if let Some(held) = self.hold.get_mut(name) {
             held.second = Second::Kept;
@@ -147,10 +160,10 @@ impl Mac {
         }
     }
 
-    /// Keeps a frame for another node, which has asked for a second copy.
+    /// Stores a backup copy of an uplink at the request of another node.
     ///
     /// * `frame`: the encoded [`AcceptUplink`].
-    /// * Returns the frame's name if this node has it on its disk already.
+    /// * Returns the uplink's identifier if the uplink is already on this node's disk.
     pub fn handle_copy(&mut self, now: Now, from: NodeId, frame: Bytes) -> Option<FrameName> {
         let accept = decode(&frame)?;
         let name = FrameName::of(&accept);
@@ -158,7 +171,9 @@ impl Mac {
             return held.on_disk.then_some(name);
         }
         let held = Held {
-            // The other node may acknowledge the frame at any time.
+            // If the device has requested an ACK, the peer might send one before the uplink is
+            // committed. An acknowledged uplink must not be lost, so never evict such an uplink
+            // from the buffer.
             promised: accept.confirmed,
             late: true,
             ..Held::new(accept.received_at, frame, from, now.instant + KEEPER_PATIENCE)
@@ -169,26 +184,28 @@ impl Mac {
         None
     }
 
-    /// Allows the node to use the downlink counter values that it had before its start. Call this
-    /// if the node has started while it is cut off.
+    /// Allows a restarted node to keep using the downlink frame counters that were reserved for it
+    /// before the restart. Call this if the node booted while partitioned from the cluster.
     pub fn recall_used(&mut self, used: BTreeMap<DevEui, UsedBefore>) {
         self.cursors.recall(used);
     }
 
-    /// Call this when the log has decided about the start of this node. The log has then voided the
-    /// node's downlink counter values.
+    /// Each node announces its restart with a Raft log entry. Call this when the cluster has
+    /// committed this node's restart announcement. When the cluster records that a node has
+    /// restarted, all downlink frame counters previously reserved for that node become invalid.
     pub fn void_numbers(&mut self) {
         self.cursors.void();
     }
 
-    /// Adds a frame that was on the disk when the node started.
+    /// Restores a buffered uplink that was found on disk when the node booted.
     pub fn recall(&mut self, now: Instant, keeper: NodeId, frame: Bytes) {
         let Some(accept) = decode(&frame) else { return };
         let name = FrameName::of(&accept);
         let due = if keeper == self.config.home { now } else { now + KEEPER_PATIENCE };
         let held = Held {
             on_disk: true,
-            // The node has forgotten whether it has acknowledged the frame.
+            // The node might have acknowledged any confirmed uplink before the restart, and has no
+            // record of which ones. To be safe, treat all confirmed uplinks as acknowledged.
             promised: accept.confirmed,
             told: true,
             late: true,
@@ -199,9 +216,9 @@ impl Mac {
         }
     }
 
-    /// Call this when the log has decided about a frame that another node has proposed.
+    /// Call this when the cluster has accepted or rejected an uplink that another node proposed.
     ///
-    /// * `accepted`: whether the log has accepted the frame, now or earlier.
+    /// * `accepted`: true if the cluster accepted the uplink, either now or earlier.
     pub fn handle_decided(&mut self, name: &FrameName, accepted: bool) {
         if let Some(held) = self.hold.remove(name) {
             let outcome = held.told.then_some(accepted);
@@ -209,7 +226,9 @@ impl Mac {
         }
     }
 
-    /// If the time for an answer has come, checks again whether the node can answer a kept frame.
+    /// Schedules another attempt to acknowledge an uplink that is buffered on disk. As with any
+    /// response, the node first waits for the deduplication window to close and gives applications
+    /// time to queue a downlink.
     fn try_answer_again(&mut self, now: Instant, name: &FrameName) {
         let FrameName { dev_eui, session_epoch: epoch, f_cnt, digest } = *name;
         let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
@@ -222,12 +241,16 @@ impl Mac {
         self.flows.put(id, flow);
     }
 
-    /// Answers a kept frame without the log, if that is possible. The answer is empty, or contains
-    /// a LinkCheckAns or DeviceTimeAns.
+    /// Tries to respond to a buffered uplink that the cluster has not committed yet. The response
+    /// has no payload, but it can carry a LinkCheckAns or a DeviceTimeAns.
     ///
-    /// If the log must plan the answer, or if a copy of the frame is not on the disk yet, the node
-    /// waits until the last receive window. Then it acknowledges the frame alone: the device would
-    /// otherwise repeat the frame, and the planned content can wait for the next uplink.
+    /// Sending a MAC request or a queued downlink requires a Raft commit. If a MAC request or a
+    /// queued downlink is pending, the node delays its response in the hope that the uplink is
+    /// committed in time. The wait ends just before the last receive window. The node also
+    /// postpones the response while a disk write of the uplink is pending. If the cluster has not
+    /// replied by the device's last receive window, the node sends just an ACK to stop the device
+    /// from retransmitting. Any MAC requests and queued downlinks stay pending until the device's
+    /// next uplink.
     pub(super) fn answer_kept(
         &mut self,
         now: Now,
@@ -241,8 +264,11 @@ impl Mac {
         let name = FrameName::of(&body.accept);
         let Some(held) = self.hold.get(&name) else { return self.done(now, flow) };
         let is_safe = held.on_disk && held.second != Second::Asked;
-        // The device repeats some MAC answers until it gets a downlink. After a bare
-        // acknowledgement it would stop, and the log would never learn the answer.
+        // A device repeats certain "sticky" MAC answers in every uplink until it receives a
+        // downlink. Any downlink makes the device assume that its sticky answer was delivered. The
+        // device then stops repeating the answer, so losing the buffered uplink would lose the
+        // answer for good. If an uplink contains a sticky MAC answer, the node therefore sends no
+        // downlink until the uplink is committed.
         let can =
             question.due && !question.answers.sticky && !body.resets && self.hold.is_newest(&name);
         self.cursors.go_on(body.accept.dev_eui, question.session(), self.config.home);
@@ -282,8 +308,9 @@ impl Mac {
         }
     }
 
-    /// Acknowledges an accepted frame without the content that the log should have planned, because
-    /// the log does not answer.
+    /// Sends the device a plain ACK. This is the fallback when the cluster has accepted the uplink
+    /// but does not commit the `PlanDownlink` proposal in time. The node sends the acknowledgement
+    /// without any MAC requests or queued application payload.
     pub(super) fn answer_unplanned(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         let Some(question) = self.question(devices, flow) else { return self.done(now, flow) };
         let Body::Data(body) = &flow.body else { return self.done(now, flow) };
@@ -300,9 +327,11 @@ impl Mac {
         }
     }
 
-    /// Handles the log's reply to a proposal, if it was about a kept frame.
+    /// Handles the reply to a Raft proposal. Ignores the reply unless it concerns an uplink that
+    /// this node has buffered.
     ///
-    /// * `is_open`: whether this node can still answer the device in the usual way.
+    /// * `is_open`: true if the node is still waiting for this reply in order to respond to the
+    ///   device.
     pub(super) fn kept_answered(
         &mut self,
         now: Now,
@@ -319,15 +348,18 @@ impl Mac {
         }
     }
 
-    /// Handles the log's decision about a frame whose device was answered already, or got no answer
-    /// in time.
+    /// Handles a late reply in which the cluster accepts or rejects a buffered uplink. The
+    /// cluster's decision comes too late to affect the downlink: the node has already answered the
+    /// device or missed the receive windows.
     pub(super) fn decided_late(&mut self, now: Now, name: FrameName, reply: &UplinkReply) {
         let Some(held) = self.hold.get_mut(&name) else { return };
         let (is_late, cursor) = (core::mem::replace(&mut held.late, true), held.cursor);
         let Some(accept) = decode(&held.frame) else { return self.handle_decided(&name, false) };
         let (dev_eui, f_cnt) = (name.dev_eui, name.f_cnt);
         let refused = match *reply {
-            // The log has decided about newer frames first. It accepts a late frame behind them.
+            // The cluster rejected this uplink because it had already accepted newer uplinks from
+            // the device. Propose the uplink again with the `late` flag, which allows it to be
+            // accepted out of order.
             UplinkReply::FCntTooLow { .. } if !is_late => return self.look_at(now.instant),
             UplinkReply::Accepted { session_epoch, grant } => {
                 if let Some(grant) = grant {
@@ -339,7 +371,8 @@ impl Mac {
                 self.verdict(now, dev_eui, best, what);
                 None
             }
-            // Another node has proposed the same frame, or an answer of the log was lost.
+            // The cluster already has this uplink. Either another node proposed the same uplink, or
+            // this node's earlier proposal succeeded and the reply was lost.
             UplinkReply::Duplicate { .. } | UplinkReply::FCntTooLow { .. } => None,
             UplinkReply::Gone => Some(UplinkError::Gone { dev_eui }),
             UplinkReply::Conflict => Some(UplinkError::FCntConflict { dev_eui, f_cnt }),
@@ -356,10 +389,11 @@ impl Mac {
         self.look_at(now.instant);
     }
 
-    /// Lets the log decide about a frame later, because it has accepted a newer frame of the device
-    /// first.
+    /// Buffers an uplink and schedules a retry with the `late` flag, which lets the cluster accept
+    /// the uplink out of order. Call this function if the cluster has already accepted a newer
+    /// uplink from the same device.
     ///
-    /// * Returns false if the frame cannot be kept.
+    /// * Returns false if the buffer has no room for the uplink.
     pub(super) fn propose_late(&mut self, now: Now, accept: &AcceptUplink) -> bool {
         let name = FrameName::of(accept);
         if let Some(held) = self.hold.get_mut(&name) {
@@ -373,7 +407,8 @@ impl Mac {
         self.hold_frame(now, name, held, None)
     }
 
-    /// Proposes the kept frames that are due, while the log decides.
+    /// If the cluster has a quorum, proposes the buffered uplinks that are ready for another
+    /// attempt.
     pub(super) fn propose_kept(&mut self, now: Now) {
         if self.hold.look_at.is_none_or(|at| at > now.instant) {
             return;
@@ -407,9 +442,9 @@ impl Mac {
         }
     }
 
-    /// Handles the failure of a proposal about a kept frame.
+    /// Handles a failed Raft proposal for a buffered uplink.
     ///
-    /// * `is_late`: whether the device can no longer be answered.
+    /// * `is_late`: whether it is now too late to respond to the device.
     pub(super) fn kept_failed(&mut self, now: Instant, request: RequestId, is_late: bool) {
         if let Some(name) = self.hold.answered(request) {
             if let Some(held) = self.hold.get_mut(&name) {
@@ -425,7 +460,7 @@ impl Mac {
         }
     }
 
-    /// Returns whether no frame of this node waits for the log.
+    /// Returns true if the cluster has accepted or rejected all of this node's uplinks.
     #[must_use]
     pub fn is_settled(&self) -> bool {
         let is_open = |flow: &Flow| match flow.stage {
@@ -443,14 +478,15 @@ impl Mac {
         sabotage::planted(Bug::SettledTooEarly) || is_empty && !self.flows.iter().any(is_open)
     }
 
-    /// Number of this node's frames that have waited for the log longer than 2 s, at most 1,000.
-    /// Under load, some frames always wait for a moment.
+    /// Returns how many of this node's own uplinks have been waiting for a Raft commit for more
+    /// than 2 s. The count is capped at 1,000. Uplinks less than 2 s old are not counted, because a
+    /// busy node always has a few that are about to be committed.
     #[must_use]
     pub fn backlog(&self, now: Instant) -> usize {
         self.hold.backlog(self.config.home, now.saturating_sub(BACKLOG_AFTER))
     }
 
-    /// Numbers about the frames that wait for the log.
+    /// Returns statistics about the uplinks that are buffered until the cluster can commit them.
     #[must_use]
     pub fn kept_frames(&self) -> super::HoldFigures {
         self.hold.figures()

@@ -1,5 +1,6 @@
-//! Handles the activation of devices over the air. The node builds the join-accept before it asks
-//! the log, and sends it after the log has accepted the join.
+//! Handles over-the-air activation (OTAA) of devices. The node builds the join-accept before it
+//! proposes the activation to the Raft log. The node sends the join-accept only after the cluster
+//! has committed the activation.
 //!
 //! Source: LoRaWAN 1.0.4 §6.2.
 
@@ -25,21 +26,22 @@ use crate::{
     SessionKeys,
 };
 
-/// The highest possible JoinNonce, which has 24 bits.
+/// The highest possible JoinNonce. JoinNonce is a 24-bit field.
 const JOIN_NONCE_MAX: u32 = 0x00FF_FFFF;
-/// Maximum number of random draws to find a device address that is not in use. If no draw finds an
-/// unused address, two devices share one. If two devices share an address, the MIC shows which
-/// device has sent a frame.
+/// Maximum number of attempts to pick a random device address that is not already in use. If the
+/// node finds no free address, it gives the device an address that another device already uses. If
+/// two devices share an address, the MIC shows which device has sent a frame.
 const DRAWS_MAX: usize = 16;
-/// Maximum number of times that the node builds a new join-accept because the log has accepted
-/// another join first.
+/// Maximum number of times the node rebuilds a join-accept. The node must rebuild the join-accept
+/// if a concurrent activation has used the same JoinNonce.
 const REBUILDS_MAX: u8 = 3;
 
 impl Mac {
-    /// Derives and encrypts the session keys, builds the join-accept, and asks the log to accept
-    /// the join.
+    /// Derives and encrypts the session keys, builds the join-accept, and proposes the device's
+    /// activation to the Raft log.
     ///
-    /// * `nonce`: the JoinNonce to use; `None` for the next one in the replicated state.
+    /// * `nonce`: the JoinNonce to use, or `None` to use the device's next JoinNonce from the
+    ///   replicated state.
     pub(super) fn propose_join(
         &mut self,
         now: Now,
@@ -118,8 +120,9 @@ impl Mac {
         Ok((join, answer.into()))
     }
 
-    /// Draws a random device address of this network. If all draws fail to find a free address, the
-    /// returned address is already in use.
+    /// Picks a random device address from this network's address ranges. If every random pick is
+    /// already in use, the function returns the last pick anyway, because LoRaWAN allows devices to
+    /// share a DevAddr.
     fn draw_dev_addr(&mut self, devices: &impl Devices) -> DevAddr {
         let prefixes = &self.config.dev_addr_prefixes;
         let mut drawn = DevAddr::default();
@@ -134,7 +137,7 @@ impl Mac {
         drawn
     }
 
-    /// Handles the log's reply to a proposed join.
+    /// Handles the cluster's reply to a proposal to activate a device.
     pub fn handle_join_reply(
         &mut self,
         now: Now,
@@ -194,8 +197,8 @@ impl Mac {
     }
 }
 
-/// The LoRaWAN version of a new session. Without OptNeg a 1.1 device runs its session as a 1.0.x
-/// device (LoRaWAN 1.1 §6.1.1).
+/// The LoRaWAN version of a new session. If the join-accept does not set OptNeg, a LoRaWAN 1.1
+/// device behaves like a 1.0.x device for that session (LoRaWAN 1.1 §6.1.1).
 fn session_version(version: MacVersion) -> MacVersion {
     if version.is_1_1() { MacVersion::V1_0_3 } else { version }
 }
@@ -214,8 +217,9 @@ fn answer_of(
     region: &lorawan::Region,
     net_id: NetId,
 ) -> JoinAccept {
-    // The node sends channel masks in the CFList only to devices that support them. Devices without
-    // support for channel masks in the CFList get a LinkADRReq later.
+    // The node includes channel masks in the CFList only if the device's LoRaWAN version supports
+    // that kind of CFList. If the device's LoRaWAN version is below 1.0.3, the channel masks are
+    // sent in a LinkADRReq after activation.
     let masks = profile.channels.filter(|_| profile.mac_version.knows_mask_list());
     let enabled: Vec<u8> = masks.iter().flat_map(crate::ChannelSet::iter).collect();
     JoinAccept {

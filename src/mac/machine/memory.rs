@@ -1,6 +1,7 @@
-//! Keeps data that the state machine needs longer than a single frame. Each list in this module has
-//! a maximum length. If an entry is missing, the worst result is a skipped downlink counter value
-//! or an additional proposal.
+//! Data that the MAC state machine keeps after it has processed a frame, such as recent downlinks
+//! and rejected frames. Most of this data is held in caches. Every collection in this module has a
+//! size limit. Evicting a cached entry is safe. At worst, the node must rebuild a downlink with a
+//! new frame counter, or make an extra Raft proposal.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,22 +13,25 @@ use super::error::{LogCode, UplinkError};
 use crate::transition::CONFIRMED_REPEATS;
 use crate::{Digest, RecordTxAck, RequestId, SessionEpoch};
 
-/// The leader's time in the last applied log entry, and the time on this node's clock when it
-/// applied the entry.
+/// Estimates the current reading of the cluster clock, a monotonic clock that all nodes share
+/// through the Raft log. The struct stores the timestamp of the last applied Raft log entry, and
+/// the local time at which the node applied that entry.
 #[derive(Debug, Default)]
 pub(super) struct LogTime {
     told: Option<(Instant, u64)>,
 }
 
 impl LogTime {
-    /// * `ticks`: the replicated state's time on the leaders' monotonic clocks, in microseconds;
-    ///   `None` below feature level 3.
+    /// * `ticks`: the cluster's monotonic time, in microseconds. The current Raft leader advances
+    ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 3 or
+    ///   higher.
     pub(super) fn tell(&mut self, now: Instant, ticks: Option<u64>) {
         self.told = ticks.map(|ticks| (now, ticks));
     }
 
-    /// Estimates the log's present time in microseconds: the ticks of the last applied entry plus
-    /// the time since then.
+    /// Estimates the current reading of the shared cluster clock, in microseconds. The function
+    /// takes the timestamp of the last applied Raft log entry, and adds the time that has elapsed
+    /// since this node applied the entry.
     pub(super) fn ticks(&self, now: Instant) -> Option<u64> {
         let (at, ticks) = self.told?;
         let since = u64::try_from(now.since(at).as_micros()).unwrap_or(u64::MAX);
@@ -35,57 +39,63 @@ impl LogTime {
     }
 }
 
-/// Maximum number of devices whose last answer is remembered.
+/// Maximum number of cached downlinks. The node caches only the most recent downlink for each
+/// device.
 const ANSWERS_MAX: usize = 16_384;
-/// Time for which the node remembers the answer to a device. A class A device repeats a frame
-/// within seconds, or within minutes if its duty cycle is low. If the node no longer has the
-/// answer, the log decides how to answer a repeated frame.
+/// How long the node caches its most recent downlink to a device. A class A device retransmits an
+/// uplink within seconds, or within minutes if it is limited to a low duty cycle. If a
+/// retransmission arrives after the cached downlink has expired, the node must build a new
+/// downlink, which might require a Raft proposal.
 const ANSWER_KEPT: Duration = CONFIRMED_REPEATS;
 
-/// The answer to a device's last uplink. A repeated uplink gets the same bytes again. To answer a
-/// repeated uplink, the node needs neither a new downlink counter value nor an entry in the log.
+/// The cached downlink that the node built in response to a device's latest uplink. If the device
+/// retransmits the uplink, the node resends this downlink byte for byte. Resending a cached
+/// downlink requires neither a new downlink frame counter nor a Raft log entry.
 #[derive(Clone, Debug)]
 pub(super) struct Answer {
     pub(super) epoch: SessionEpoch,
     pub(super) f_cnt: u32,
     pub(super) digest: Digest,
     pub(super) bytes: Bytes,
-    /// Epoch of the granted range that contains the answer's downlink counter value.
+    /// The cluster reserves downlink frame counters for a node in ranges. This field identifies the
+    /// range that contains `f_cnt_down`. The ranges are numbered in increasing order, so a higher
+    /// number means a more recent range.
     pub(super) home_epoch: u32,
     pub(super) f_cnt_down: u32,
     pub(super) item_id: Option<[u8; 16]>,
-    /// Whether a gateway has reported the answer as sent.
+    /// Whether a gateway has reported that it sent this downlink.
     pub(super) sent: bool,
-    /// How many more times the node repeats this answer.
+    /// How many more times the node is allowed to resend this downlink.
     pub(super) repeats_left: u8,
 }
 
-/// Maximum number of repeats of one frame that the node answers. A device sends a frame at most 15
-/// times (NbTrans), so further repeats must be a replay.
+/// The node responds to at most this many retransmissions of the same uplink. A device transmits an
+/// uplink at most 15 times (NbTrans), so any further copies must be replays.
 pub(super) const REPEATS_MAX: u8 = 15;
 
-/// What a node does when a device repeats a frame that was already answered.
+/// The action to take when a device retransmits an uplink that the node has already responded to.
 #[derive(Clone, Debug)]
 pub(super) enum Repeat {
-    /// The device gets the earlier answer again.
+    /// Resend the cached downlink.
     Answer(Answer),
-    /// The device gets no answer, because it has repeated the frame too often.
+    /// Send no response, because the uplink has been retransmitted too many times.
     TooOften,
 }
 
 impl Repeat {
-    /// Returns whether the node must build a new answer, because the old one is out of date. The
-    /// old answer is useless if no gateway has sent it and the log has granted newer downlink
-    /// counter values. The device might have received a downlink with a higher counter value, and
-    /// would then refuse the old answer. The application already knows that a queue item in the old
-    /// answer was not sent.
+    /// Returns true if the cached downlink is stale and must be rebuilt. A cached downlink is stale
+    /// if no gateway has confirmed sending it and its frame counter comes from a superseded range.
+    /// The cluster has since reserved higher frame counters, and the device might already have
+    /// received one of them. The device would then reject the cached downlink because its counter
+    /// is too low. If a stale downlink carries an application's payload, the application has
+    /// already been told that the payload was not sent.
     pub(super) const fn is_overtaken(&self, newest: u32) -> bool {
         let Self::Answer(answer) = self else { return false };
         !answer.sent && answer.home_epoch < newest
     }
 }
 
-/// Remembers the last answer to each device.
+/// Caches the most recent downlink response for each device.
 #[derive(Debug, Default)]
 pub(super) struct AnswerMemory {
     by_device: BTreeMap<DevEui, (Instant, Answer)>,
@@ -108,8 +118,8 @@ impl AnswerMemory {
         self.by_age.push_back((now, dev_eui));
     }
 
-    /// Finds the remembered answer to the frame with this epoch, counter and digest. Each call
-    /// counts as one repeat of the answer, and the number of repeats is limited.
+    /// Looks up the cached response for a retransmitted uplink. A cached response can be resent at
+    /// most `REPEATS_MAX` times, and each cache hit counts as one resend.
     pub(super) fn repeat(
         &mut self,
         now: Instant,
@@ -128,7 +138,7 @@ impl AnswerMemory {
         Some(Repeat::Answer(answer.clone()))
     }
 
-    /// Records that a gateway has reported the device's last answer as sent.
+    /// Records that a gateway has confirmed sending the device's cached downlink.
     pub(super) fn mark_sent(&mut self, dev_eui: DevEui, f_cnt_down: u32) {
         if let Some(answer) = self.numbered(dev_eui, f_cnt_down) {
             answer.sent = true;
@@ -141,11 +151,12 @@ impl AnswerMemory {
     }
 }
 
-/// Maximum number of refused frames that are remembered. If another gateway reports a copy of a
-/// refused frame, the node does not need to check its MIC again.
+/// Maximum number of rejected frames that the node caches. If another gateway reports a cached
+/// frame, the node does not need to check the MIC again.
 const REFUSED_MAX: usize = 4_096;
 
-/// The frames that this node refused within the last deduplication window.
+/// A cache of the frames that this node recently rejected. Each entry expires after the
+/// deduplication interval.
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
     by_frame: BTreeMap<Bytes, UplinkError>,
@@ -171,13 +182,14 @@ impl Refusals {
     }
 }
 
-/// Maximum number of TX_ACKs that wait for a decision of the log. At this limit, a new TX_ACK
-/// replaces the oldest one.
+/// Maximum number of TX_ACK reports that can be waiting to be committed to the Raft log. If
+/// `RECORDS_MAX` reports are already waiting, a new report replaces the report with the earliest
+/// deadline.
 const RECORDS_MAX: usize = 4_096;
-/// Time for which this node keeps proposing a TX_ACK that the log has not accepted.
+/// How long this node keeps trying to commit a TX_ACK report to the Raft log.
 const RECORD_PATIENCE: Duration = Duration::from_secs(30);
 
-/// The TX_ACKs that wait for a decision of the log.
+/// The TX_ACK reports that are waiting to be committed to the Raft log.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     by_request: BTreeMap<RequestId, Report>,
@@ -205,7 +217,7 @@ impl Records {
         self.by_request.insert(request, report);
     }
 
-    /// Returns whether the log has accepted all TX_ACK reports.
+    /// Returns true if there are no pending TX_ACK reports.
     pub(super) fn is_empty(&self) -> bool {
         self.by_request.is_empty()
     }
@@ -216,8 +228,8 @@ impl Records {
         }
     }
 
-    /// Schedules another proposal of a TX_ACK to the log at the time `at`. The node drops a TX_ACK
-    /// that is too old at the time `at`.
+    /// Schedules another attempt to commit a TX_ACK report. `at` is the time of the retry. If the
+    /// report expires before the time of the retry, the node discards the report.
     pub(super) fn retry(&mut self, at: Instant, request: RequestId) {
         let Some(report) = self.by_request.get_mut(&request) else { return };
         self.deadlines.remove(&(report.deadline, request));
@@ -226,8 +238,8 @@ impl Records {
         self.deadlines.insert((report.deadline, request));
     }
 
-    /// Returns the next TX_ACK that the node must propose to the log again. The node drops TX_ACKs
-    /// that are too old.
+    /// Returns the next TX_ACK report that is due to be proposed to the cluster again. Expired
+    /// TX_ACK reports are discarded.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<(RequestId, RecordTxAck)> {
         while let Some((deadline, request)) = self.deadlines.first().copied()
             && deadline <= now
@@ -254,10 +266,11 @@ impl Records {
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of `log` events per second for all devices together.
 const LOGS_PER_SECOND: u32 = 50;
-/// Maximum number of remembered `log` events, one for each pair of a device and a kind of event.
+/// Maximum number of entries in the rate limiter for `log` events. The rate limiter keeps one entry
+/// per combination of device and event code.
 const LOG_KINDS_MAX: usize = 4_096;
 
-/// Limits the rate of the `log` events that the replicated log does not store.
+/// Rate-limits the `log` events that a node publishes directly, without going through Raft.
 #[derive(Debug, Default)]
 pub(super) struct LogLimit {
     last: BTreeMap<(DevEui, LogCode), Instant>,

@@ -1,4 +1,5 @@
-//! The state machine for frames of class A devices, from a gateway's reception to the last TX_ACK.
+//! The state machine that processes frames from class A devices. Processing starts when a gateway
+//! reports an uplink, and ends with the final TX_ACK for the response.
 //!
 //! ```text
 //! Uplink -> MIC -> window 200 ms -> Accept -> log -> wait 100 ms -> nothing to decide: bare answer
@@ -6,10 +7,11 @@
 //!        frame -> cursor on disk -> RX1 on the best gateway -> RX2 -> next gateway -> Record
 //! ```
 //!
-//! The state machine does no I/O. Each call gets the time as `now` and the replicated state as
-//! [`Devices`]. [`Mac::poll_effect`] returns the tasks for the caller. After each call, the caller
-//! must fetch all tasks before it makes the next call. `docs/architecture.md` describes the path of
-//! a frame through the whole cluster.
+//! The state machine does no I/O. The caller passes in the current time as `now`, and provides
+//! access to the replicated state through [`Devices`]. [`Mac::poll_effect`] returns the actions
+//! (effects) that the caller must perform. After each call into the state machine, the caller must
+//! poll until no effects are left before it makes another call. `docs/architecture.md` describes
+//! the path of a frame through the whole cluster.
 
 mod answer;
 mod away;
@@ -62,18 +64,20 @@ use memory::{AnswerMemory, LogLimit, LogTime, Records, Refusals};
 use sending::Sendings;
 use unread::Unread;
 
-/// Maximum time that a frame waits for the log's decision. If a confirmed frame gets no answer, the
-/// device repeats it.
+/// Maximum time that a node waits for the cluster to accept or reject a proposed frame. If a
+/// confirmed uplink is not acknowledged, the device retransmits it.
 const PROPOSAL_PATIENCE: Duration = Duration::from_secs(30);
-/// Delay after which the node repeats a failed proposal to the log.
+/// Delay before the node retries a failed Raft proposal.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Default of [`MacConfig::dedup`]. The product, the demo and the simulator use the same default.
+/// Default of [`MacConfig::dedup`]. The production server, the demo and the simulator all use this
+/// default.
 pub const DEDUP_DEFAULT: Duration = Duration::from_millis(200);
 /// Default of [`MacConfig::downlink_wait`].
 pub const DOWNLINK_WAIT_DEFAULT: Duration = Duration::from_millis(100);
-/// Default of [`MacConfig::gateway_delay`]. A packet forwarder needs a downlink up to 42 ms before
-/// its transmission. The default leaves more than 150 ms for the network between node and gateway.
+/// Default of [`MacConfig::gateway_delay`]. A packet forwarder needs up to 42 ms to prepare a
+/// downlink for transmission. A lead time of 200 ms therefore leaves more than 150 ms for network
+/// latency between the node and the gateway.
 pub const GATEWAY_DELAY_DEFAULT: Duration = Duration::from_millis(200);
 
 /// Settings of the state machine [`Mac`].
@@ -83,25 +87,28 @@ pub struct MacConfig {
     pub home: NodeId,
     /// Length of the deduplication window, in which the node collects copies of a frame.
     pub dedup: Duration,
-    /// Time after the deduplication window in which an application can queue an answer; 0 for none.
+    /// Delay between the end of the deduplication window and the response to the device. The delay
+    /// gives applications time to queue a downlink. A value of 0 disables the wait.
     pub downlink_wait: Duration,
-    /// Minimum time from the departure of a downlink to the start of its receive window. The
-    /// network, the packet forwarder and the radio each delay a downlink.
+    /// Minimum lead time for a downlink: the node must send the downlink to the gateway at least
+    /// this long before the receive window opens. The lead time covers delays in the network, the
+    /// packet forwarder and the radio.
     pub gateway_delay: Duration,
     /// The NetID that join-accepts contain.
     pub net_id: NetId,
-    /// Address ranges from which the node draws the addresses of joining devices. If no address
-    /// ranges are configured, the node uses the range of the NetID.
+    /// Address ranges from which the node randomly picks a DevAddr for each joining device. If no
+    /// address ranges are configured, the node uses the range of the NetID.
     pub dev_addr_prefixes: Vec<DevAddrPrefix>,
-    /// Maximum memory and disk space for frames that wait for the log, in bytes.
+    /// Limit on the total size, in bytes, of all uplinks that are buffered until the cluster can
+    /// commit them. The limit applies both in memory and on disk.
     pub hold_bytes: usize,
-    /// Whether another node must also have a frame on its disk before this node acknowledges the
-    /// frame without the log. Does not count while no other node can be reached.
+    /// Whether a second node must have an uncommitted uplink on disk before this node sends the
+    /// device an ACK. This setting is ignored while no other node is reachable.
     pub needs_second: bool,
 }
 
 impl MacConfig {
-    /// Creates the default settings for the node `home`.
+    /// Creates the default settings. `home` is the Raft id of this node.
     #[must_use]
     pub fn new(home: NodeId, net_id: NetId) -> Self {
         Self {
@@ -117,9 +124,10 @@ impl MacConfig {
     }
 }
 
-/// Handles the frames that reach this node. The state machine stores no sessions, only some recent
-/// data and the frames that it is handling. The state machine handles a frame from its first
-/// reception until it expects no further copies.
+/// The state machine that processes the LoRaWAN frames that reach this node. Device sessions are
+/// stored elsewhere. The state machine holds only the frames that it is currently processing, plus
+/// some short-lived caches. Each frame is tracked from its first reception until no more duplicates
+/// are expected.
 #[derive(Debug)]
 pub struct Mac {
     config: MacConfig,
@@ -140,10 +148,10 @@ pub struct Mac {
 }
 
 impl Mac {
-    /// Creates a state machine that handles no frames yet.
+    /// Creates an idle state machine.
     ///
-    /// * `seed`: random bytes, which must be new at each start. The state machine derives request
-    ///   identifiers, device addresses and nonces for encryption from the seed.
+    /// * `seed`: random bytes, which must be different every time the node boots. The state machine
+    ///   uses the seed to generate request IDs, device addresses and encryption nonces.
     #[must_use]
     pub fn new(mut config: MacConfig, seed: [u8; 32]) -> Self {
         if config.dev_addr_prefixes.is_empty() {
@@ -169,12 +177,13 @@ impl Mac {
         }
     }
 
-    /// Returns the next task for the caller; `None` if there is none.
+    /// Returns the next action that the caller must perform, or `None` if no action is pending.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    /// The time at which the caller must next call [`Self::handle_timeout`], and the reason.
+    /// Returns the time at which the caller must next call [`Self::handle_timeout`], together with
+    /// a label that names the timer.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let deadlines = [
@@ -241,8 +250,8 @@ impl Mac {
 
     /// Call this when a proposal has failed, or when its outcome is unknown.
     ///
-    /// * `retry`: whether the log can still decide the proposal. If `retry` is true, the node
-    ///   repeats the proposal until a decision would be too late.
+    /// * `retry`: whether the proposal can still succeed if it is submitted again. If `retry` is
+    ///   true, the node resubmits the proposal until the proposal's deadline expires.
     pub fn handle_proposal_failed(&mut self, now: Now, request: RequestId, retry: bool) {
         let at = now.instant + RETRY_DELAY;
         if retry {
@@ -269,16 +278,19 @@ impl Mac {
         self.flows.put(id, flow);
     }
 
-    /// Call this when the log has accepted the report of an [`Effect::Record`].
+    /// Call this when the proposal from an [`Effect::Record`] has been committed.
     pub fn handle_recorded(&mut self, request: RequestId) {
         self.records.remove(request);
     }
 
-    /// Call this when this node has applied an entry of the log.
+    /// Call this when this node has applied a Raft log entry.
     ///
-    /// * `ticks`: the replicated state's time on the leaders' monotonic clocks, in microseconds;
-    ///   `None` below feature level 3. The log's time helps to distinguish a restarted device from
-    ///   a repeated frame.
+    /// * `ticks`: the cluster's monotonic time, in microseconds. The current Raft leader advances
+    ///   this time. `ticks` is `None` until the cluster has been upgraded to feature level 3 or
+    ///   higher. The node uses the cluster's time to measure the interval between two identical
+    ///   uplinks. If the two uplinks arrive close together, the second is a retransmission. If an
+    ///   identical uplink arrives much later, the device might have restarted and reset its frame
+    ///   counter.
     pub fn handle_log_time(&mut self, now: Instant, ticks: Option<u64>) {
         self.log_time.tell(now, ticks);
     }
@@ -289,7 +301,7 @@ impl Mac {
         self.flows.len()
     }
 
-    /// Repeats the proposal about a frame, with the same identifier.
+    /// Retries the Raft proposal for a frame, reusing the original request ID.
     fn ask_again(&mut self, now: Instant, flow: &mut Flow, request: RequestId, until: Instant) {
         match &mut flow.body {
             Body::Data(body) => {
@@ -331,7 +343,8 @@ impl Mac {
         }
     }
 
-    /// Publishes the `log` event about a refusal, if the application gets one.
+    /// Publishes a `log` event about a rejected frame, if this kind of error is reported to
+    /// applications.
     fn log_refusal(&mut self, now: Now, error: &UplinkError) {
         if let (Some(dev_eui), Some(code)) = (error.dev_eui(), error.log_code()) {
             self.log(now, dev_eui, LogLevel::Error, code, error.to_string());

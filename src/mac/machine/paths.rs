@@ -1,5 +1,6 @@
-//! Finds the gateways and receive windows that can carry an answer. Candidates are all combinations
-//! of a gateway that heard the frame and a receive window.
+//! Finds the gateways and receive windows through which the node can respond to an uplink. A
+//! candidate is one way to send the downlink. Each candidate consists of a receive window and a
+//! gateway that heard the uplink.
 
 use std::collections::VecDeque;
 
@@ -15,15 +16,16 @@ use super::sending::{Numbered, Outgoing};
 use super::views::Devices;
 use crate::RecordTxAck;
 
-/// Maximum number of gateways that the node asks to send one downlink.
+/// Maximum number of gateways that the node tries for one downlink.
 const GATEWAYS_TRIED_MAX: usize = 4;
-/// The RF chain that sends downlinks, unless the gateway's registration names another one. The RF
-/// chain that received the uplink often cannot send. In all of Semtech's configurations for one
-/// antenna, only `radio_0` has `tx_enable` (Lora-net/packet_forwarder and Lora-net/sx1302_hal,
-/// global_conf.json). In EU868, `radio_1` hears the join channels.
+/// The RF chain used for downlinks, unless the gateway's registration specifies a different chain.
+/// The RF chain that received the uplink is often unable to transmit. In all of Semtech's
+/// single-antenna configurations, only `radio_0` has `tx_enable` set (Lora-net/packet_forwarder and
+/// Lora-net/sx1302_hal, global_conf.json). In Semtech's EU868 configuration, the join channels are
+/// received by `radio_1`.
 const TX_CHAIN: u8 = 0;
 
-/// One gateway and one receive window in which it can send the answer.
+/// One option for sending a downlink: a gateway paired with a receive window.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     pub(super) gateway: GatewayEui,
@@ -31,15 +33,17 @@ pub(super) struct Candidate {
     /// calculated from this time.
     uplink: CounterSight,
     antenna: u8,
-    /// Data that the gateway's protocol needs back in the answer: see [`lorawan::Uplink::context`].
+    /// Opaque data from the gateway that must be echoed back with the downlink; see
+    /// [`lorawan::Uplink::context`].
     context: Bytes,
-    /// The last moment at which this node can still ask the gateway to send the frame.
+    /// The deadline for asking the gateway to send the downlink in this receive window.
     pub(super) latest: Instant,
     pub(super) window: Window,
 }
 
 impl Candidate {
-    /// Returns the time that a frame of `len` bytes would occupy on the gateway's radio.
+    /// Returns the time slot during which a downlink of `len` bytes would occupy the gateway's
+    /// radio.
     pub(super) fn slot(&self, len: usize) -> Slot {
         window_slot(self.uplink, &self.window, len)
     }
@@ -66,7 +70,8 @@ impl Candidate {
         }
     }
 
-    /// Builds the report to the log about this transmission.
+    /// Builds the `RecordTxAck` proposal, which records the outcome of this transmission in the
+    /// Raft log.
     pub(super) fn record(
         &self,
         dev_eui: DevEui,
@@ -91,7 +96,8 @@ impl Candidate {
     }
 }
 
-/// Latest time at which this node can still ask a gateway to answer the frame.
+/// Returns the deadline for responding to the uplink. After the deadline, a downlink would reach
+/// the gateways too late for the last receive window.
 pub(super) fn latest(heard: &[Heard], windows: &[Window], gateway_delay: Duration) -> Instant {
     let first = heard.iter().map(|heard| heard.received_at).max().unwrap_or_default();
     let longest = windows.iter().map(|window| window.delay).max().unwrap_or_default();
@@ -104,7 +110,8 @@ pub(super) fn reachable<'a>(devices: &impl Devices, heard: &'a [Heard]) -> Vec<&
     for one in heard {
         let gateway = one.reception.gateway;
         let known = gateways.iter().any(|other| other.reception.gateway == gateway);
-        // A gateway that does not report its counter cannot be told when to send.
+        // A downlink cannot be scheduled on a gateway that does not report its concentrator
+        // timestamp (`tmst`).
         let has_path = one.reception.known_tmst().is_some()
             && devices.gateway(gateway).is_some_and(|view| view.has_path);
         if !known && has_path && gateways.len() < GATEWAYS_TRIED_MAX {
@@ -120,8 +127,9 @@ pub(super) fn window_slot(uplink: CounterSight, window: &Window, len: usize) -> 
     Slot::new(uplink, window.delay, lorawan::airtime(window.modulation, len, false))
 }
 
-/// Explains why no gateway can answer: none has reported its counter, or none is reachable. If no
-/// gateway is reachable, the result contains the time since the best gateway's last PULL_DATA.
+/// Returns the reason why no gateway can send a downlink. Either all the gateways are unreachable,
+/// or no gateway reported a concentrator timestamp (`tmst`). If the gateways are unreachable, the
+/// error says how long ago the gateway with the strongest signal sent its last PULL_DATA.
 pub(super) fn no_path(devices: &impl Devices, heard: &[Heard]) -> NotSent {
     if heard.iter().all(|heard| heard.reception.known_tmst().is_none()) {
         return NotSent::NoCounter;
@@ -130,8 +138,8 @@ pub(super) fn no_path(devices: &impl Devices, heard: &[Heard]) -> NotSent {
     NotSent::NoGatewayPath { pull_age_s: best.map(|age| age.as_secs()) }
 }
 
-/// Finds the gateways and receive windows in which the answer `frame` can be sent. All receive
-/// windows of the best gateway come first, then those of the next gateway.
+/// Finds the gateways and receive windows in which the downlink `frame` can be sent. The gateway
+/// with the best signal comes first, and each gateway's receive windows are listed in order.
 ///
 /// * Errors: [`NotSent`], when no gateway or no receive window can carry the frame.
 pub(super) fn candidates(

@@ -1,17 +1,19 @@
-//! Finds out whether this node can stop without losing a frame or an answer.
+//! Determines whether this node can shut down without losing an uplink or a pending downlink.
 
 use clock::{Duration, Instant};
 
 use super::Mac;
 use super::flow::{Flow, Stage};
 
-/// Time limit for another node to send its answer to a frame, after it could plan the answer. The
-/// answer may have to go through a gateway that only this node can reach.
+/// How long a node that is shutting down waits for a peer's downlink, so that it can pass the
+/// downlink to a gateway. The peer normally needs `config.dedup + config.downlink_wait` to respond
+/// to an uplink, and this timeout is added to that delay. This node might be the only one that can
+/// reach the gateway chosen for the downlink.
 const OTHERS_ANSWER: Duration = Duration::from_millis(300);
 
 impl Mac {
-    /// Returns whether a frame waits for the log or for its answer. Also returns `true` if the log
-    /// lacks a TX_ACK report.
+    /// Returns true if the node has unfinished work. Unfinished work means an uncommitted uplink,
+    /// an unsent response or an uncommitted TX_ACK report.
     #[must_use]
     pub fn is_busy(&self, now: Instant) -> bool {
         let answers_after = self.config.dedup + self.config.downlink_wait + OTHERS_ANSWER;

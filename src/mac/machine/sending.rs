@@ -1,10 +1,11 @@
-//! Sends a frame to a device: an answer to an uplink, or a join-accept.
+//! Sends downlinks to devices: responses to data uplinks, and join-accepts.
 //!
-//! The caller provides the final bytes of the frame, and the gateways and receive windows that can
-//! carry it ([`Candidate`]). Every downlink that this node builds is sent by [`Mac::send`]. The
-//! node writes a new downlink counter value to the disk before it sends the frame. The node asks
-//! one gateway after the other to send the same bytes. The transmission ends when a gateway has
-//! accepted the frame, or when it is too late to send.
+//! The caller provides the fully encoded downlink, together with the gateways and receive windows
+//! that can be used to send it ([`Candidate`]). Every downlink that this node builds is sent by
+//! [`Mac::send`]. Before sending a data downlink, the node records on disk that the downlink's
+//! frame counter has been used. The node offers the same encoded downlink to one gateway after
+//! another. The node stops trying when a gateway accepts the downlink, or when it is too late to
+//! send.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -22,28 +23,32 @@ use super::error::LogCode;
 use super::paths::Candidate;
 use crate::SessionEpoch;
 
-/// Time limit for a gateway to answer a downlink request. If a gateway does not answer in time, the
-/// node asks the next candidate.
+/// Timeout for a gateway's response (TX_ACK) to a downlink request. If a gateway does not respond
+/// in time, the node tries the next receive window or gateway.
 const TX_ACK_TIMEOUT: Duration = Duration::from_millis(300);
-/// Time from the last possible downlink request until the gateway has certainly started to send.
-/// This time must be longer than [`super::MacConfig::gateway_delay`].
+/// The node has a deadline for passing each downlink to a gateway. This is the maximum delay
+/// between that deadline and the start of the radio transmission. This time must be longer than
+/// [`super::MacConfig::gateway_delay`].
 const OVER_AFTER: Duration = Duration::from_secs(1);
 
-/// Identifies the transmission of one frame. A [`Mac`] never uses an identifier twice.
+/// Identifies the transmission of one frame. A [`Mac`] never reuses an identifier.
 pub(super) type SendingId = u64;
 
-/// The downlink counter value of a data frame, and other data for the report to the log.
+/// Identifies a data downlink by its session and frame counter, so that its outcome can be recorded
+/// in the Raft log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Numbered {
     pub(super) epoch: SessionEpoch,
-    /// Epoch of the granted range that contains the downlink counter value.
+    /// The cluster reserves downlink frame counters for a node in ranges. This field identifies the
+    /// range that contains `f_cnt_down`.
     pub(super) home_epoch: u32,
     pub(super) f_cnt_down: u32,
     pub(super) item_id: Option<[u8; 16]>,
-    /// Whether this node has sent the same frame before. The downlink counter value of a repeated
-    /// frame is already on the disk.
+    /// Whether this downlink is a resend of one that this node sent earlier. A resent downlink
+    /// needs no disk write, because its frame counter was recorded the first time.
     pub(super) is_repeat: bool,
-    /// Whether the log already knows that this frame was sent.
+    /// Whether the successful transmission of this downlink has already been reported to the
+    /// cluster.
     pub(super) reported: bool,
 }
 
@@ -54,14 +59,14 @@ pub(super) struct Outgoing {
     /// The device address in the frame; `None` for a join-accept.
     pub(super) dev_addr: Option<DevAddr>,
     pub(super) bytes: Bytes,
-    /// The downlink counter value of the frame; `None` for a join-accept.
+    /// The downlink's frame counter and related details; `None` for a join-accept.
     pub(super) numbered: Option<Numbered>,
     /// The gateways and receive windows that can carry the frame, best first.
     pub(super) candidates: VecDeque<Candidate>,
 }
 
 impl Outgoing {
-    /// The last moment at which this node can still ask a gateway to send the frame.
+    /// The latest time at which this node can ask any gateway to send the downlink.
     pub(super) fn latest(&self) -> Instant {
         self.candidates.iter().map(|one| one.latest).max().unwrap_or_default()
     }
@@ -71,11 +76,13 @@ impl Outgoing {
 #[derive(Debug)]
 struct Sending {
     frame: Outgoing,
-    /// The requests to gateways so far, oldest first, each with its identifier.
+    /// The transmit requests sent to gateways so far, oldest first, each with its request ID.
     asked: Vec<(u32, Candidate)>,
-    /// The answer of the gateway that was asked last; `None` if it has not answered.
+    /// The status returned by the most recently tried gateway; `None` if that gateway has not
+    /// responded.
     status: Option<TxStatus>,
-    /// Time at which the node stops waiting for the disk or for the gateway that it has asked.
+    /// The time at which the current step of sending this downlink times out. The node waits first
+    /// for the frame counter to be written to disk, and then for a gateway's TX_ACK.
     deadline: Instant,
 }
 
@@ -85,8 +92,8 @@ impl Sending {
     }
 }
 
-/// All frames that the node is sending. The number of transmissions is limited, because each one
-/// answers an uplink that the node is handling.
+/// All frames that the node is sending. This collection needs no size limit, because every downlink
+/// responds to an uplink and the number of uplinks in progress is limited.
 #[derive(Debug, Default)]
 pub(super) struct Sendings {
     by_id: BTreeMap<SendingId, Sending>,
@@ -96,14 +103,15 @@ pub(super) struct Sendings {
 }
 
 impl Sendings {
-    /// The earliest deadline of all transmissions, and the reason for it.
+    /// Returns the next time at which a pending downlink times out. Also returns a label that says
+    /// whether the downlink is waiting for a disk write or for a TX_ACK.
     pub(super) fn next_deadline(&self) -> Option<(Instant, &'static str)> {
         let (deadline, id) = *self.deadlines.first()?;
         Some((deadline, self.by_id.get(&id).map_or("downlink", Sending::reason)))
     }
 
-    /// Removes and returns a transmission. The caller must return the transmission with
-    /// [`Self::put`] or end it with [`Self::close`].
+    /// Removes and returns a transmission. The caller must either reinsert the transmission with
+    /// [`Self::put`] or discard it with [`Self::close`].
     fn take(&mut self, id: SendingId) -> Option<Sending> {
         let sending = self.by_id.remove(&id)?;
         self.deadlines.remove(&(sending.deadline, id));
@@ -118,7 +126,7 @@ impl Sendings {
         self.by_id.insert(id, sending);
     }
 
-    /// Removes a finished transmission from the indexes.
+    /// Removes a finished transmission's entries from the TX_ACK lookup table.
     fn close(&mut self, sending: &Sending) {
         for (downlink_id, asked) in &sending.asked {
             self.by_request.remove(&(asked.gateway, *downlink_id));
@@ -127,10 +135,12 @@ impl Sendings {
 }
 
 impl Mac {
-    /// Sends a frame to a device. The node first writes a new downlink counter value to the disk.
+    /// Sends a frame to a device. If the downlink uses a new frame counter, the node first records
+    /// that counter on disk.
     ///
     /// * Returns the identifier of the transmission; `None` if the transmission has already ended.
-    ///   [`Mac::answer_ended`] is called at the end of every transmission.
+    ///   After the downlink has been sent or abandoned, the node calls [`Mac::answer_ended`] to
+    ///   finish processing the uplink.
     pub(super) fn send(&mut self, now: Now, frame: Outgoing) -> Option<SendingId> {
         self.sendings.last_id += 1;
         let id = self.sendings.last_id;
@@ -156,8 +166,9 @@ impl Mac {
         self.sendings.by_id.contains_key(&id).then_some(id)
     }
 
-    /// Call this when the disk contains the downlink counter value that was written under `token`.
-    /// The node can send a frame as soon as its downlink counter value is on the disk.
+    /// Call this when a downlink's frame counter has been durably written to disk. The `token`
+    /// argument identifies the disk write. The node then sends the downlink that was waiting for
+    /// this write.
     pub fn handle_cursor_persisted(&mut self, now: Now, token: u64) {
         if let Some(sending) = self.sendings.take(token) {
             if sending.asked.is_empty() {
@@ -168,8 +179,8 @@ impl Mac {
         }
     }
 
-    /// Handles a gateway's answer to a downlink. The node ignores an answer that belongs to no
-    /// current transmission.
+    /// Handles a gateway's response (TX_ACK) to a downlink request. A TX_ACK that matches no
+    /// transmission in progress is ignored.
     pub fn handle_tx_ack(&mut self, now: Now, ack: TxAck) {
         let request = (ack.gateway, ack.downlink_id);
         let Some(id) = self.sendings.by_request.get(&request).copied() else { return };
@@ -192,9 +203,9 @@ impl Mac {
         }
     }
 
-    /// Handles the transmissions whose deadline has passed. If a gateway has not answered in time,
-    /// the node asks the next candidate. If a new downlink counter value is not on the disk in
-    /// time, the node does not send the frame.
+    /// Handles the transmissions whose deadline has passed. If a gateway has not responded in time,
+    /// the node tries the next receive window or gateway. If a downlink's frame counter has not
+    /// been written to disk in time, the node abandons the downlink.
     pub(super) fn handle_sendings_due(&mut self, now: Now) {
         while let Some((deadline, id)) = self.sendings.deadlines.first().copied()
             && deadline <= now.instant
@@ -217,16 +228,16 @@ impl Mac {
         self.verdict(now, sending.frame.dev_eui, Some(asked.gateway), what);
     }
 
-    /// Asks the next gateway that can still send in time and is not busy with another frame. If no
-    /// further gateway can send in time, the transmission ends.
+    /// Sends the downlink request to the next gateway that can transmit in time and is not busy
+    /// with another downlink. If no gateway is left to try, the node gives up on the downlink.
     fn ask_next(&mut self, now: Now, id: SendingId, mut sending: Sending) {
         let (mut missed, mut busy) = (None, None);
         let frame = &mut sending.frame;
         if let Some(Numbered { epoch, f_cnt_down, .. }) = frame.numbered
             && !self.cursors.may_leave(frame.dev_eui, epoch, f_cnt_down)
         {
-            // This node has already sent a frame with a higher counter value, so the device would
-            // refuse this frame.
+            // This node has already sent a downlink with a higher frame counter, so the device
+            // would reject this downlink.
             missed = frame.candidates.pop_front();
             frame.candidates.clear();
         }
@@ -261,7 +272,9 @@ impl Mac {
         };
         let dev_eui = sending.frame.dev_eui;
         if sending.frame.numbered.is_some_and(|numbered| numbered.item_id.is_some()) {
-            // The application gets its `log` event only after the log has accepted the report.
+            // If the downlink carried a queued payload, the application learns of the failure
+            // through the Raft log. Do not publish a local `log` event as well, or the application
+            // would be notified twice.
             self.verdict(now, dev_eui, None, What::NotSent(why));
         } else {
             self.not_sent(now, dev_eui, why);
@@ -269,10 +282,12 @@ impl Mac {
         self.end(now, id, &sending, status, last);
     }
 
-    /// Reports the outcome of a transmission, and forgets the transmission.
+    /// Ends a transmission and reports its outcome.
     ///
-    /// * `last`: the last gateway that the node asked. If the node asked no gateway, `last` is the
-    ///   last gateway that it considered.
+    /// * `last`: the gateway to name in the report. This is normally the last gateway that the node
+    ///   asked to send the downlink. If the node could not ask any gateway, the report names one of
+    ///   the gateways that the node considered. This happens, for example, when all gateways are
+    ///   busy.
     fn end(
         &mut self,
         now: Now,
@@ -302,7 +317,7 @@ impl Mac {
         self.answer_ended(now, id);
     }
 
-    /// Reports that the node could not send an answer to a device.
+    /// Reports that the node could not send a downlink in response to a device's uplink.
     pub(super) fn not_sent(&mut self, now: Now, dev_eui: DevEui, why: NotSent) {
         let code = match why {
             NotSent::NoNumber => LogCode::FCntDown,
@@ -320,17 +335,19 @@ impl Mac {
         self.verdict(now, dev_eui, None, What::NotSent(why));
     }
 
-    /// Handles another node's request to send a frame through a gateway that this node reaches.
+    /// Handles another node's request to send a downlink through a gateway that is connected to
+    /// this node.
     ///
-    /// * Returns false if the gateway has another frame to send at that time. If the gateway is
-    ///   busy, the caller must not send the request to it. A gateway that gets two overlapping
-    ///   frames might accept both frames, although it can send only one of them.
+    /// * Returns false if the gateway already has another downlink scheduled at that time. If the
+    ///   gateway is busy, the caller must not forward the request to the gateway. A gateway might
+    ///   accept two overlapping downlinks even though it can transmit only one of them.
     pub fn handle_order(&mut self, now: Now, order: &Downlink) -> bool {
         let DownlinkTiming::Delay { tmst, delay } = order.timing else { return true };
         let len = u8::try_from(order.phy_payload.len()).unwrap_or(u8::MAX);
         let airtime = lorawan::airtime(order.modulation, len, false);
-        // The other node's request does not say when the uplink ended. The uplink ended only a
-        // moment ago, so the present time is a good estimate of its end.
+        // The downlink is scheduled relative to an uplink, but the peer does not tell this node
+        // when that uplink was received. Use the current time as an approximation, because the
+        // uplink can only be a few seconds old.
         let slot = Slot::new(CounterSight { tmst, at: now.instant }, delay, airtime);
         if !self.calendar.is_free(now.instant, order.gateway, slot, &order.phy_payload) {
             return false;
@@ -341,7 +358,8 @@ impl Mac {
         true
     }
 
-    /// Call this when a gateway has refused a frame that another node wanted to send.
+    /// Call this when a gateway has rejected a downlink that this node forwarded on behalf of
+    /// another node.
     pub fn handle_order_refused(&mut self, gateway: GatewayEui, downlink_id: u32) {
         self.calendar.cancel(gateway, downlink_id);
     }

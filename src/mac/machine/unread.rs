@@ -1,5 +1,8 @@
-//! Remembers frames that fit no session while the node is cut off. The device may have joined on
-//! the other side. When the node knows the decisions of the other side, it reads the frames again.
+//! During a network partition, a node can receive uplinks from sessions that it does not know. This
+//! module saves such uplinks until the node can verify them. The node does not learn of a session
+//! that is created by an OTAA join on the other side of the partition. After the partition heals,
+//! the node catches up on the Raft log and learns about new sessions. The node then checks the MIC
+//! of each saved uplink again.
 
 use std::collections::VecDeque;
 
@@ -11,18 +14,20 @@ use super::error::UplinkError;
 use super::verify::{Counters, authenticate};
 use super::views::Devices;
 
-/// Maximum number of remembered frames. A new frame replaces the oldest one.
+/// Maximum number of uplinks from unknown sessions that the node saves for a retry. When this limit
+/// is reached, a new uplink evicts the oldest one.
 const FRAMES_MAX: usize = 1_024;
-/// Times after the return of the log at which the node reads the frames again. After the last time,
-/// it forgets them.
+/// The retry schedule for uplinks from unknown sessions. Each delay is measured from the moment
+/// when the node regains contact with a quorum. An uplink that still matches no session after the
+/// longest delay is discarded.
 const READ_AGAIN: [Duration; 3] =
     [Duration::from_secs(1), Duration::from_secs(4), Duration::from_secs(10)];
 
 #[derive(Debug, Default)]
 pub(super) struct Unread {
     frames: VecDeque<(WallTime, Uplink)>,
-    /// Time at which the log began to decide again, and how often the node has read the frames
-    /// since then.
+    /// The state of the retry schedule. The tuple contains the time at which the node regained
+    /// contact with a quorum, and the number of completed retries.
     returned: Option<(Instant, usize)>,
 }
 
@@ -31,7 +36,8 @@ impl Unread {
         self.frames.is_empty()
     }
 
-    /// * `since`: time since which the log decides; `None` while it does not.
+    /// * `since`: the time at which the node regained contact with a quorum; `None` while it has no
+    ///   such contact.
     pub(super) fn handle_quorum(&mut self, since: Option<Instant>) {
         self.returned = since.map(|since| (since, 0));
     }
@@ -53,13 +59,16 @@ impl Unread {
 }
 
 impl Mac {
-    /// Remembers a refused frame if its session may be unknown only because the node is cut off.
+    /// Saves an uplink that failed verification, if the uplink might belong to a session that this
+    /// node does not know yet. The node keeps unverified uplinks only if they arrive during a
+    /// network partition or shortly afterwards.
     pub(super) fn note_unread(&mut self, now: Now, rx: &Uplink, error: &UplinkError) {
         let may_be_new = matches!(
             error,
             UplinkError::UnknownDevAddr { ours: true, .. } | UplinkError::Mic { .. }
         );
-        // A node that was cut off learns the new sessions within a few seconds.
+        // After a network partition heals, the node can take a few seconds to learn about device
+        // sessions that were created in the meantime.
         let [.., last] = READ_AGAIN;
         let is_behind = self.hold.deciding_since.is_none_or(|at| now.instant.since(at) < last);
         if may_be_new && is_behind {
@@ -67,7 +76,7 @@ impl Mac {
         }
     }
 
-    /// Reads the remembered frames again, if it is time.
+    /// Retries the MIC check for each saved uplink. Does nothing until the next retry is due.
     pub(super) fn read_again(&mut self, now: Now, devices: &impl Devices) {
         if self.unread.next_deadline().is_none_or(|(at, _)| at > now.instant) {
             return;
@@ -88,7 +97,8 @@ impl Mac {
         }
     }
 
-    /// Proposes a frame that fits a session now. Returns false if it still fits none.
+    /// Tries again to authenticate a saved uplink, and proposes the uplink to the Raft log if it
+    /// now matches a session. Returns false if the uplink matches no session.
     fn read_late(
         &mut self,
         now: Now,

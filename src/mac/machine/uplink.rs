@@ -1,8 +1,9 @@
-//! Receives frames from gateways, and handles data uplinks until the log has decided about them.
+//! Receives frames from gateways, and proposes data uplinks to the Raft log.
 //!
-//! The node verifies each frame, and collects its copies until the deduplication window ends. After
-//! the deduplication window, the node asks the log to accept the frame. Depending on the log's
-//! decision, the node answers the frame or refuses it.
+//! The node verifies each frame, and collects further receptions of the frame until the
+//! deduplication window closes. When the deduplication window closes, the node submits the frame to
+//! the cluster as a Raft proposal. Depending on the cluster's reply, the node either answers the
+//! device or rejects the frame.
 
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
@@ -22,11 +23,11 @@ use crate::transition::is_past_repeats;
 use crate::{AcceptUplink, NodeId, RECEPTIONS_MAX, Reception, RequestId, Untold, UplinkReply};
 
 impl Mac {
-    /// Handles one gateway's reception of a frame. The first reception of a frame opens its
-    /// deduplication window, and later receptions are added to it.
+    /// Handles one gateway's reception of a frame. The first reception of a frame opens the
+    /// deduplication window. Later receptions are merged into the same frame.
     ///
-    /// * Errors: the reason why the frame was refused. The caller must count the refusal under the
-    ///   label [`UplinkError::reason`], and show it to people.
+    /// * Errors: the reason why the frame was rejected. The caller must report the rejection to
+    ///   users and count it in the metrics. The metric label is [`UplinkError::reason`].
     pub fn handle_uplink(
         &mut self,
         now: Now,
@@ -36,10 +37,12 @@ impl Mac {
         self.take_up(now, devices, rx, None)
     }
 
-    /// Handles a reception from another node, which regards this node as the frame's home node.
+    /// Handles an uplink that another node received from a gateway and forwarded to this node. The
+    /// forwarding node believes that this node is responsible for the device.
     ///
-    /// * `rx`: the forwarded reception. `rx.received_at` is a time on this node's clock, calculated
-    ///   from the age in the message.
+    /// * `rx`: the forwarded uplink. `rx.received_at` is measured on this node's clock, not on the
+    ///   forwarding node's clock. The forwarding node sends the uplink's age instead of a
+    ///   timestamp, and this node converts the age to `rx.received_at`.
     /// * Errors: as for [`Self::handle_uplink`].
     pub fn handle_handed_over(
         &mut self,
@@ -93,7 +96,8 @@ impl Mac {
         taken
     }
 
-    /// Verifies a frame that this node is not handling yet, and opens its deduplication window.
+    /// Verifies a frame that has just arrived for the first time, and opens its deduplication
+    /// window.
     fn open(
         &mut self,
         now: Now,
@@ -111,7 +115,8 @@ impl Mac {
                 let starts_anew = self.starts_anew(now, devices, &spoken, data.confirmed);
                 let mut body = self.data_body(now, data, rx, spoken);
                 body.accept.starts_anew = starts_anew;
-                // A frame that waits for the log was received before.
+                // If the same frame is already in this node's buffer of uncommitted uplinks, treat
+                // this copy as a retransmission.
                 body.repeat |= self.hold.get(&FrameName::of(&body.accept)).is_some();
                 body.repeat &= !starts_anew;
                 let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
@@ -149,9 +154,9 @@ impl Mac {
         Ok(())
     }
 
-    /// Returns whether the device seems to have restarted. If the same frame comes again, too late
-    /// for a repeat, the device has probably restarted. The log itself later decides whether the
-    /// device has restarted.
+    /// Returns whether the device seems to have restarted. If an identical frame arrives too late
+    /// to be a retransmission, the device has probably restarted. The result is only a prediction:
+    /// the replicated state machine makes the final decision when it applies the uplink.
     fn starts_anew(
         &self,
         now: Now,
@@ -187,8 +192,8 @@ impl Mac {
         Heard { reception, received_at, context, via, elsewhere: false }
     }
 
-    /// Builds the proposal that asks the log to accept the frame. Some fields of the proposal are
-    /// filled in later, at the end of the deduplication window.
+    /// Builds the proposal that asks the cluster to accept the frame. Some fields of the proposal
+    /// are filled in later, at the end of the deduplication window.
     pub(super) fn data_body(
         &self,
         now: Now,
@@ -224,14 +229,16 @@ impl Mac {
         DataBody { accept, repeat, resets, accepted_at: None, grant: None }
     }
 
-    /// Ends the deduplication window of a frame. The node asks the log to accept a new frame. If
-    /// the log has already accepted the frame, the node answers the device again.
+    /// Closes the deduplication window of a frame. If the frame is new, the node proposes it to the
+    /// cluster. If the frame is a retransmission of an accepted uplink, the node resends its
+    /// response.
     pub(super) fn close_window(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         flow.sort_heard();
         match &mut flow.body {
             Body::Join(_) => self.propose_join(now, devices, flow, None),
             Body::Data(body) if body.repeat => self.answer_again(now, devices, flow),
-            // The home node has asked this node to keep the frame, and answers the device.
+            // Another node has buffered this uplink and sent this node a backup copy. That peer
+            // will respond to the device, so there is nothing more to do here.
             Body::Data(body) if self.hold.get(&FrameName::of(&body.accept)).is_some() => {
                 self.done(now, flow);
             }
@@ -254,7 +261,7 @@ impl Mac {
         }
     }
 
-    /// Handles the log's decision about a data frame.
+    /// Handles the cluster's reply to an `AcceptUplink` proposal.
     pub fn handle_uplink_reply(
         &mut self,
         now: Now,
@@ -284,8 +291,9 @@ impl Mac {
                     self.accepted(now, devices, &mut flow, f_cnt, session_epoch != asked);
                     None
                 }
-                // According to the log's time, the device has repeated the frame and not restarted
-                // its counter.
+                // This node saw the same frame twice, and guessed from the long interval that the
+                // device had restarted. By the cluster's clock, the interval was short enough for a
+                // retransmission, so treat the frame as one.
                 UplinkReply::Duplicate { winner }
                     if winner == self.config.home && body.accept.starts_anew =>
                 {
@@ -293,16 +301,16 @@ impl Mac {
                     self.answer_again(now, devices, &mut flow);
                     None
                 }
-                // The log has already accepted an earlier proposal of this node for the same frame.
-                // The first reply of the log was lost, or this node has restarted since its
-                // proposal.
+                // This node proposed the same frame before, and the cluster accepted it then. This
+                // node did not know that the frame had been accepted, because the reply was lost or
+                // the node restarted.
                 UplinkReply::Duplicate { winner } if winner == self.config.home => {
                     body.accepted_at = Some(now.instant);
                     self.accepted(now, devices, &mut flow, f_cnt, false);
                     None
                 }
-                // The log has already accepted the same frame from another node, and that node
-                // answers the device.
+                // The cluster has already accepted this frame from another node. The node whose
+                // proposal was accepted responds to the device.
                 UplinkReply::Duplicate { winner } => {
                     body.accepted_at = Some(now.instant);
                     if !self.concede(now, devices, &mut flow, winner) {
@@ -312,13 +320,15 @@ impl Mac {
                 }
                 UplinkReply::Gone => Some(UplinkError::Gone { dev_eui }),
                 UplinkReply::Conflict => {
-                    // The log has already created the `log` event for the application.
+                    // The replicated state machine has already notified the application with an
+                    // event of type `log`.
                     let what = What::Refused(UplinkError::FCntConflict { dev_eui, f_cnt });
                     self.verdict(now, dev_eui, None, what);
                     self.done(now, &mut flow);
                     None
                 }
-                // The log has accepted a newer frame first, and accepts this frame behind it.
+                // A newer frame was committed first. The node retries this frame with the `late`
+                // flag, which lets the cluster accept an older frame after a newer one.
                 UplinkReply::FCntTooLow { last } => {
                     let accept = body.accept.clone();
                     let is_kept = self.propose_late(now, &accept);
@@ -367,8 +377,8 @@ impl Mac {
         }
     }
 
-    /// Reports a refused frame. The log has refused the frame, or this node has refused it before a
-    /// proposal.
+    /// Reports a rejected frame. Either the cluster rejected the frame, or this node rejected the
+    /// frame before proposing it.
     pub(super) fn refuse(&mut self, now: Now, flow: &mut Flow, error: UplinkError) {
         self.log_refusal(now, &error);
         let best = flow.heard.first().map(|heard| heard.reception.gateway);
@@ -381,7 +391,8 @@ impl Flow {
     /// Adds a reception to a frame whose deduplication window is open. Duplicates of the same
     /// reception are ignored.
     ///
-    /// * Returns the home node if the caller must forward the reception to it.
+    /// * Returns the node responsible for the device, if the caller must forward the reception to
+    ///   that node.
     fn hear(&mut self, heard: Heard, via: Option<NodeId>) -> Option<NodeId> {
         let same = |other: &Heard| {
             (other.reception.gateway, other.reception.antenna, other.reception.tmst)
@@ -403,7 +414,8 @@ impl Flow {
         home.filter(|_| via.is_none())
     }
 
-    /// Returns the metric for the time from the first copy of the frame to its acceptance at `now`.
+    /// Reports the latency from the frame's earliest reception to its acceptance. `now` is the time
+    /// of acceptance.
     pub(super) fn accepted_after(&self, now: Instant) -> Effect {
         let first = self.heard.iter().map(|heard| heard.received_at).min();
         let after = first.map_or(Duration::ZERO, |first| now.since(first));
@@ -420,14 +432,16 @@ impl Flow {
         });
     }
 
-    /// Waits for the log's decision, at most until the time `until`. A later decision is useless.
+    /// Waits for the cluster to accept or reject the frame, with `until` as the deadline. A reply
+    /// that arrives after the deadline is of no use.
     pub(super) fn decide(&mut self, until: Instant, request: RequestId) {
         self.stage = Stage::Deciding { request, again: false, until, may_keep: false };
         self.deadline = until;
         self.links.push(Link::Request(request));
     }
 
-    /// Lets the node write the frame to the disk if the log has not decided at the time `at`.
+    /// Allows the node to buffer the frame on disk if the cluster is slow to reply. If the cluster
+    /// has not replied by the time `at`, the node buffers the frame.
     fn may_keep_at(&mut self, at: Instant) {
         if let Stage::Deciding { may_keep, .. } = &mut self.stage {
             *may_keep = true;
@@ -435,7 +449,7 @@ impl Flow {
         }
     }
 
-    /// Returns whether the node waits for the log's reply to this proposal before it answers.
+    /// Returns true if the response to this frame is waiting on the given Raft proposal.
     pub(super) fn is_decided_by(&self, request: RequestId) -> bool {
         match self.stage {
             Stage::Deciding { request: asked, .. } | Stage::Keeping { request: asked, .. } => {

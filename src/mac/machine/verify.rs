@@ -1,5 +1,6 @@
-//! Finds the device that sent a frame. The module checks the MIC with every session of the DevAddr,
-//! and with every frame counter that is possible.
+//! Finds the device that sent a frame. A DevAddr is not unique, so the MIC is checked with the keys
+//! of every session that uses the frame's DevAddr. A frame carries only the low 16 bits of the
+//! frame counter, so each session is tried with several guesses for the full counter.
 //!
 //! Source: LoRaWAN 1.0.4 §4.3.1.5 and §4.4.
 
@@ -33,12 +34,15 @@ pub(super) struct Spoken {
     pub(super) mac_commands: Bytes,
 }
 
-/// The frame counters that are allowed.
+/// Whether to reject a frame whose counter is lower than the last accepted counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Counters {
-    /// Only a counter that the log will probably accept now.
+    /// Rejects a frame whose counter is too low. This is the normal check for a frame that has just
+    /// arrived.
     New,
-    /// Also a counter below the last accepted one, because the frame had to wait.
+    /// Accepts a frame even if its counter is below the last accepted counter. A buffered frame
+    /// needs this relaxed check, because the cluster might have accepted newer frames in the
+    /// meantime.
     Any,
 }
 
@@ -71,7 +75,7 @@ pub(super) fn authenticate(
     Err(closed.unwrap_or(UplinkError::Mic { dev_addr, dev_eui }))
 }
 
-/// Returns the frame's counter, MAC commands and payload, if the MIC fits this session.
+/// Returns the frame's counter, MAC commands and payload, if the MIC is valid for this session.
 fn spoken_by(
     devices: &impl Devices,
     view: &SessionView<'_>,
@@ -103,10 +107,13 @@ fn spoken_by(
     Ok(Some((f_cnt, opened.f_opts.into(), data)))
 }
 
-/// Returns the possible 32-bit values of the 16-bit frame counter, most likely first. The upper 16
-/// bits can be the same as in the last counter, one higher, one lower, or zero. A late copy that
-/// was sent before the lower bits rolled over has upper bits that are lower by one. After a restart
-/// of the device, the upper bits are zero.
+/// Returns the possible 32-bit values of the 16-bit frame counter, most likely first. A frame
+/// carries only the lower 16 bits, so the upper 16 bits must be guessed. The first guess is that
+/// the frame counter has the same upper 16 bits as the last accepted counter. The second guess is
+/// 65,536 higher than the first, in case the 16-bit counter has rolled over. The third guess for
+/// the counter is 65,536 lower than the first, in case an old frame arrives after the 16-bit
+/// counter has rolled over. The last guess sets the upper 16 bits to zero, in case the device has
+/// restarted and reset its frame counter.
 fn candidates(last: Option<u32>, wire: u16) -> Vec<u32> {
     let same_half = last.unwrap_or(0) & 0xFFFF_0000 | u32::from(wire);
     if sabotage::planted(Bug::UpperHalfFrozen) {
@@ -120,7 +127,7 @@ fn candidates(last: Option<u32>, wire: u16) -> Vec<u32> {
     all
 }
 
-/// Checks the counter of an authenticated frame against its session.
+/// Checks whether an authenticated frame's FCnt is acceptable for the device's session.
 fn judge(
     view: &SessionView<'_>,
     frame: &DataFrame<'_>,
@@ -182,7 +189,8 @@ fn dr_of(region: &Region, rx: &Uplink) -> Result<u8, UplinkError> {
     region.dr_of(modulation, Direction::Up).ok_or_else(unknown)
 }
 
-/// Checks a join-request before the log is asked: device, key, MIC and nonce.
+/// Checks a join-request's device, key, MIC and nonce before the node proposes the activation to
+/// the cluster.
 ///
 /// * Returns the data rate index of the join-request, and the centre of its channel in hertz.
 pub(super) fn verify_join(

@@ -1,6 +1,6 @@
-//! The interface through which the state machine reads the replicated state. The state machine
-//! keeps no copy of the replicated state. Every method returns the current state on this node, as
-//! far as it has applied the log.
+//! The interface through which the MAC layer reads the replicated state. The MAC layer keeps no
+//! copy of the replicated state. Every method reads this node's replica, which reflects the Raft
+//! log entries that this node has applied so far.
 
 use clock::Duration;
 use lorawan::{DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, Key};
@@ -9,12 +9,13 @@ use super::away::Home;
 use crate::transition::QueueItem;
 use crate::{DeviceSession, MacProfile, NodeId, Sealed, SessionEpoch, SessionKeys};
 
-/// One session, with the settings of its device that affect the handling of frames.
+/// A device session, together with the device settings that affect how frames are handled.
 #[derive(Clone, Copy, Debug)]
 pub struct SessionView<'a> {
     /// The device that the session belongs to.
     pub dev_eui: DevEui,
-    /// The session in use, or a new session that has not received its first uplink yet.
+    /// One of the device's sessions: either its active session, or a newer session that is waiting
+    /// for its first uplink.
     pub session: &'a DeviceSession,
     /// The device's profile.
     pub profile: &'a MacProfile,
@@ -24,7 +25,7 @@ pub struct SessionView<'a> {
     pub is_disabled: bool,
 }
 
-/// A registered device that asks to activate over the air.
+/// A registered device that requests over-the-air activation (OTAA).
 #[derive(Clone, Debug)]
 pub struct JoinView<'a> {
     /// The device's profile.
@@ -43,30 +44,33 @@ pub struct JoinView<'a> {
 /// A registered gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GatewayView {
-    /// Whether a downlink can reach the gateway now, because a node has recently received a
-    /// PULL_DATA from it.
+    /// True if the gateway is reachable for downlinks. A gateway is reachable if some node has
+    /// recently received a PULL_DATA from it.
     pub has_path: bool,
 }
 
-/// The state machine's view of the replicated state and of the key vault.
+/// Gives the MAC layer read access to the replicated state. The trait also has methods that encrypt
+/// and decrypt device keys.
 pub trait Devices {
     /// Finds every session with this device address, including sessions that have not received an
     /// uplink yet.
     fn sessions(&self, dev_addr: DevAddr) -> Vec<SessionView<'_>>;
 
-    /// Finds the device's session with this epoch, if it still exists.
+    /// Finds one of a device's sessions by its sequence number (`epoch`). Returns `None` if the
+    /// session no longer exists.
     fn session(&self, dev_eui: DevEui, epoch: SessionEpoch) -> Option<SessionView<'_>>;
 
-    /// Decrypts the keys of a session; `None` if this node lacks the data key that encrypted them.
+    /// Decrypts the keys of a session; `None` if this node lacks the encryption key that protects
+    /// them.
     fn keys(&self, dev_eui: DevEui, session: &DeviceSession) -> Option<SessionKeys>;
 
-    /// Encrypts the keys of a new session; `None` if this node cannot.
+    /// Encrypts the keys of a new session; `None` if this node is unable to encrypt them.
     fn seal(&self, dev_eui: DevEui, keys: &SessionKeys, nonce: [u8; 24]) -> Option<Sealed>;
 
     /// Finds the registered device with this DevEUI.
     fn join(&self, dev_eui: DevEui) -> Option<JoinView<'_>>;
 
-    /// Returns whether the log would refuse this DevNonce.
+    /// Returns whether the cluster would reject this DevNonce as already used.
     fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool;
 
     /// Returns whether any session has this device address.
@@ -78,9 +82,9 @@ pub trait Devices {
     /// Finds the registered gateway with this EUI.
     fn gateway(&self, gateway: GatewayEui) -> Option<GatewayView>;
 
-    /// Finds the home node of a device, which is the node that holds its downlink counter values.
-    /// If no reachable node holds the device's downlink counter values, the home node is the first
-    /// reachable node by rendezvous hash.
+    /// Finds the node responsible for a device (its home node). A device is normally handled by the
+    /// node that holds its reserved range of downlink frame counters. If no reachable node holds
+    /// such a range, rendezvous hashing picks one of the reachable nodes.
     fn home(&self, dev_eui: DevEui) -> Home {
         let _ = dev_eui;
         Home::Here
@@ -92,15 +96,15 @@ pub trait Devices {
         false
     }
 
-    /// Chooses another node that can keep a second copy of a frame from this device; `None` if no
-    /// other node can be reached.
+    /// Chooses another node to buffer a second copy of a frame from this device; `None` if no other
+    /// node is reachable.
     fn second(&self, dev_eui: DevEui) -> Option<NodeId> {
         let _ = dev_eui;
         None
     }
 
     /// Time since the gateway's last PULL_DATA; `None` if there was none, or if the time is
-    /// unknown. The age of the last PULL_DATA is only shown to people.
+    /// unknown. The age of the last PULL_DATA is used only for display.
     fn pull_age(&self, gateway: GatewayEui) -> Option<Duration> {
         let _ = gateway;
         None

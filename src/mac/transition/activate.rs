@@ -9,7 +9,8 @@ use crate::{
     SessionEpoch, UplinkCounter,
 };
 
-/// The data of a device that is activated by personalisation, or of a session from another server.
+/// The parameters for creating a session without a join-request. The session either belongs to an
+/// ABP device or is imported from another server.
 #[derive(Clone, Debug)]
 pub struct AbpActivation {
     /// The device's address.
@@ -18,9 +19,9 @@ pub struct AbpActivation {
     pub mac_version: MacVersion,
     /// The encrypted session keys of the device.
     pub keys: Sealed,
-    /// The uplink counter that the server expects next, one above the last one.
+    /// The FCntUp that the server expects next, which is one more than the last FCntUp received.
     pub f_cnt_up: u32,
-    /// The next NFCntDown, which is the only downlink counter up to LoRaWAN 1.0.4.
+    /// The next NFCntDown. In LoRaWAN 1.0.4 and earlier, NFCntDown is the only downlink counter.
     pub n_f_cnt_down: u32,
     /// The next AFCntDown (LoRaWAN 1.1).
     pub a_f_cnt_down: u32,
@@ -38,11 +39,13 @@ pub struct AbpActivation {
 
 /// Creates the session of a device that has just joined.
 ///
-/// * `epoch`: epoch of the new session, above that of every earlier session of the device.
-/// * On a fixed channel plan, the new session starts with all channels enabled, even if the CFList
-///   has disabled some. Only the answer to a LinkADRReq proves which channels the device uses.
-///   Without a LinkADRReq, a device that ignores the CFList would use channels that its gateways do
-///   not hear.
+/// * `epoch`: the new session's sequence number, which must be higher than any that the device has
+///   had before.
+/// * On a fixed channel plan, the server initially assumes that the device uses all channels,
+///   because the device might have ignored the CFList. Only the answer to a LinkADRReq proves which
+///   channels the device uses. If the server assumed that the device had applied the CFList, it
+///   would never send a LinkADRReq. The device might then keep using channels that no gateway
+///   listens on.
 /// * Errors: [`UnknownRegion`], when this version of Tern does not know the profile's region.
 pub fn activate_join(
     join: &AcceptJoin,
@@ -63,7 +66,7 @@ pub fn activate_join(
     Ok(session)
 }
 
-/// Creates the session of an ABP device. The epoch of the new session is set later, by [`install`].
+/// Creates the session of an ABP device. The session's `epoch` field is set later, by [`install`].
 ///
 /// * Errors: [`UnknownRegion`], when this version of Tern does not know the profile's region.
 pub fn activate_abp(
@@ -87,14 +90,16 @@ pub fn activate_abp(
     Ok(session)
 }
 
-/// Makes `session` the device's current session, with the epoch `epoch`. The installed session has
-/// no granted downlink counter values yet. The session starts with a downlink counter value that
-/// was never used with the same keys.
+/// Initialises `session` so that it can replace the device's current session. The session is given
+/// `epoch`, a number that distinguishes it from the device's earlier sessions. Initially, no node
+/// has any downlink frame counters reserved in the new session. The session starts with a downlink
+/// counter value that was never used with the same keys.
 ///
 /// * `earlier`: the device's previous sessions, which `session` replaces. The session keys are
 ///   encrypted and cannot be compared here. The function assumes that sessions with the same
-///   DevAddr have the same keys. Skipped downlink counter values do no harm, but a counter value
-///   must never be used twice (S1).
+///   DevAddr have the same keys. If the keys are in fact different, some downlink frame counters
+///   are skipped unnecessarily, which is harmless. Reusing a counter with the same keys would break
+///   the encryption (invariant S1).
 #[must_use]
 pub fn install<'a>(
     mut session: DeviceSession,

@@ -1,6 +1,6 @@
-//! Applies the MAC answers of a device to its session. The function ignores answers to requests
-//! that are no longer pending. A device repeats some MAC answers in every uplink until it receives
-//! a downlink.
+//! Applies the MAC answers of a device to its session. Answers to MAC requests that are no longer
+//! pending are ignored. A device repeats some MAC answers in every uplink until it receives a
+//! downlink.
 
 use clock::WallTime;
 use lorawan::{
@@ -50,9 +50,9 @@ pub struct MacOutcome {
 
 /// Applies the MAC answers of one accepted uplink to the session.
 ///
-/// * `commands`: the MAC commands of FOpts or FPort 0, in order. Answers without a pending request
-///   are ignored, except a DevStatusAns.
-/// * `now`: the time of the replicated state.
+/// * `commands`: the MAC commands of FOpts or FPort 0, in order. An answer without a pending
+///   request is ignored, unless it is a DevStatusAns.
+/// * `now`: the cluster's replicated wall-clock time.
 pub fn apply_mac_answers(
     session: &mut DeviceSession,
     profile: &MacProfile,
@@ -63,8 +63,8 @@ pub fn apply_mac_answers(
     for command in commands {
         if let UplinkMacCommand::DevStatusAns { battery, margin_db } = *command {
             outcome.status = Some(DeviceStatus { battery, margin_db });
-            // A device can report its status before this server has asked for it. After an
-            // unrequested status, the server does not need to ask for the status at once.
+            // A device can send a DevStatusAns before this server has requested one. An unsolicited
+            // DevStatusAns makes an immediate DevStatusReq unnecessary.
             session.status_requested_at.get_or_insert(now);
         }
     }
@@ -94,8 +94,8 @@ pub fn apply_mac_answers(
     outcome
 }
 
-/// Applies the device's answers to one pending MAC request. Returns whether the device has accepted
-/// the request, or `None` if the device has not answered it.
+/// Updates the session according to how the device answered one pending MAC request. Returns
+/// whether the device has accepted the request, or `None` if the device has not answered it.
 type Settler =
     fn(&Region, &mut DeviceSession, &[DownlinkMacCommand], &[UplinkMacCommand]) -> Option<bool>;
 
@@ -105,8 +105,8 @@ fn settle_link_adr(
     requests: &[DownlinkMacCommand],
     commands: &[UplinkMacCommand],
 ) -> Option<bool> {
-    // A LoRaWAN 1.0.4 device without ADR sets its own data rate, so it only has to accept the
-    // channels.
+    // With ADR off, a LoRaWAN 1.0.4 device chooses its own data rate. In that case, a LinkADRAns
+    // counts as a success as long as it acknowledges the channel mask.
     let mask_suffices = session.mac_version.link_adr_keeps() && !session.adr;
     let verdicts: Vec<bool> = commands
         .iter()

@@ -1,10 +1,12 @@
-//! Switches the channels of a fixed channel plan on and off with blocks of LinkADRReq.
+//! Uses blocks of LinkADRReq commands to enable and disable the channels of a fixed channel plan.
 //!
-//! The module calculates the shortest block of LinkADRReq commands from the region's table. If the
-//! shortest block is too long for one downlink, the module sets the channels in groups of sixteen,
-//! one group after another. A device below LoRaWAN 1.0.2 accepts or refuses each LinkADRReq
-//! separately. The order of the LinkADRReq commands always leaves the device at least one channel.
-//! Source: LoRaWAN 1.0.4 §5.3, RP002-1.0.4 §2.5.5.
+//! The server normally uses the region's channel mask rules to enable the desired channels with as
+//! few LinkADRReq commands as possible. If those LinkADRReq commands do not fit into one downlink,
+//! the server uses a separate command for each bank of sixteen channels instead. Each per-bank
+//! command is independent of the others, so the commands can be spread over several downlinks. A
+//! device older than LoRaWAN 1.0.2 accepts or rejects each LinkADRReq separately. The LinkADRReq
+//! commands are ordered so that at least one channel remains enabled after each command. Source:
+//! LoRaWAN 1.0.4 §5.3, RP002-1.0.4 §2.5.5.
 
 use std::collections::BTreeSet;
 
@@ -13,12 +15,12 @@ use lorawan::{ChMaskCntl, ChannelMask, Region};
 use crate::ChannelSet;
 use crate::region::default_channels;
 
-/// Returns at most `masks_max` channel masks, which change the enabled channels from `current`
-/// towards `target`. The server sends further channel masks when the device has acknowledged the
-/// first ones.
+/// Returns at most `masks_max` channel masks that move the set of enabled channels from `current`
+/// towards `target`. If more masks are needed, the server sends them after the device has
+/// acknowledged the masks returned here.
 ///
-/// * `atomic`: whether the device accepts or refuses the block as a whole, as it does from LoRaWAN
-///   1.0.2 on.
+/// * `atomic`: whether the device accepts or rejects consecutive LinkADRReq commands as a unit, as
+///   in LoRaWAN 1.0.2 and later.
 pub(super) fn masks(
     region: &Region,
     current: ChannelSet,
@@ -39,13 +41,13 @@ pub(super) fn masks(
             banks.push((gains, ChannelMask { ch_mask: wants, ch_mask_cntl }));
         }
     }
-    // Masks that enable channels come first, so that the device never has zero channels.
+    // Enable new channels first, so that the device is never left without a channel.
     banks.sort_by_key(|(gains, _)| !gains);
     banks.into_iter().map(|(_, mask)| mask).take(masks_max).collect()
 }
 
-/// Returns the enabled channels after the device has accepted `mask`. A channel mask that the
-/// region does not define changes nothing.
+/// Returns the enabled channels after the device has accepted `mask`. If the mask is not valid in
+/// the region, the function returns `channels` unchanged.
 pub(super) fn after(region: &Region, channels: ChannelSet, mask: ChannelMask) -> ChannelSet {
     let enabled: BTreeSet<u8> = channels.iter().collect();
     let defined: BTreeSet<u8> = default_channels(region).iter().collect();

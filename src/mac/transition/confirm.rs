@@ -1,10 +1,13 @@
 //! Records the outcome of a downlink: the gateway's TX_ACK, and the device's acknowledgement.
 //!
-//! At most one confirmed queue item of a device waits for its acknowledgement. The device's next
-//! new uplink shows whether the confirmed item has arrived. If the next uplink has the ACK bit, the
-//! confirmed item is acknowledged. If the next uplink has no ACK bit, the confirmed item is lost at
-//! once, or after the profile's `confirmed_timeout_s`. Tern does not send a lost item again by
-//! itself. The application gets `acknowledged: false` and decides what to do.
+//! At most one confirmed downlink per device awaits acknowledgement at any time. The device's next
+//! uplink (not counting retransmissions) reveals whether the confirmed downlink arrived. If that
+//! uplink has the ACK bit set, the confirmed downlink is acknowledged. If an uplink lacks the ACK
+//! bit, the confirmed downlink is considered lost as soon as the profile's timeout
+//! (`confirmed_timeout_s`) has expired. With a timeout of 0, the downlink is considered lost as
+//! soon as an uplink arrives without the ACK bit. Tern does not automatically retransmit a lost
+//! confirmed downlink. The application receives an event with `acknowledged: false` and decides
+//! what to do.
 
 use clock::{Duration, WallTime};
 use lorawan::TxStatus;
@@ -13,36 +16,38 @@ use super::grant::note_received;
 use super::plan::{ItemState, QueueItem};
 use crate::{DeviceSession, MacProfile, RecordTxAck};
 
-/// The possible outcomes of a queue item.
+/// The possible outcomes of an item in the downlink queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ItemFate {
     /// The device acknowledged the queue item: event `ack` with `acknowledged: true`.
     Acknowledged,
-    /// The device did not acknowledge the queue item: event `ack` with `acknowledged: false`.
+    /// The device did not acknowledge the queue item. The application receives an `ack` event with
+    /// `acknowledged: false`.
     Lost,
     /// The queue item required no acknowledgement, so there is no `ack` event.
     Finished,
 }
 
-/// A queue item that leaves the queue after an uplink.
+/// The final outcome of a queued downlink. The caller must remove the item from the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Confirmation {
     /// Identifies the queue item.
     pub item_id: [u8; 16],
     /// What happened to the queue item.
     pub fate: ItemFate,
-    /// Counter value of the downlink that carried the queue item.
+    /// Frame counter of the downlink that carried the queue item.
     pub f_cnt_down: u32,
 }
 
-/// Finds the queue items that leave the queue after an accepted uplink. The caller removes the
-/// returned queue items from the queue and writes their events. An acknowledgement proves that the
-/// device has received the item. The acknowledgement also proves that the device accepts higher
-/// counter values, so skipped lower values no longer count.
+/// Determines which items to remove from the downlink queue after an accepted uplink. The caller
+/// must remove the returned items from the queue and publish any resulting `ack` events. An ACK
+/// also proves that the device has seen the frame counter of the acknowledged downlink. The session
+/// tracks how many downlink frame counters were skipped, and an ACK removes the earlier counters
+/// from that count.
 ///
 /// * `ack`: the ACK bit of the uplink. In LoRaWAN 1.0.x the ACK bit acknowledges the last confirmed
-///   downlink, but does not name it.
-/// * `now`: the time of the replicated state.
+///   downlink without identifying it.
+/// * `now`: the cluster's replicated wall-clock time.
 /// * Call this function after `accept_uplink` has accepted the frame.
 pub fn confirm(
     session: &mut DeviceSession,
@@ -52,7 +57,8 @@ pub fn confirm(
     now: WallTime,
 ) -> Vec<Confirmation> {
     let timeout = Duration::from_secs(profile.confirmed_timeout_s.into());
-    // If the downlink has no TX_ACK yet, it has the last counter value before the first unused one.
+    // If no TX_ACK report was recorded, the cluster does not know which frame counter the downlink
+    // used. Assume that the item was sent with the most recently used downlink frame counter.
     let unreported = session.n_f_cnt_down.grant.map_or(session.n_f_cnt_down.next, |g| g.lo);
     let mut settled = Vec::new();
     for item in queue {
@@ -78,12 +84,12 @@ pub fn confirm(
     settled
 }
 
-/// Records a gateway's report about a downlink in the session. The API's downlink counter rises
-/// only when a gateway has reported a downlink as sent. A downlink that was reported as sent counts
-/// as received, because there is no better proof. Skipped downlink counter values below the
-/// reported one no longer count.
+/// Updates the session with a gateway's TX_ACK for a downlink. The API reports a downlink frame
+/// counter as used only after a gateway has confirmed the transmission. The device is assumed to
+/// have received every sent downlink, because no better evidence is available. The session's count
+/// of skipped frame counters therefore drops to exclude all counters up to this downlink.
 ///
-/// * Returns whether a gateway has reported a downlink of this session as sent.
+/// * Returns true if the gateway sent the downlink and the downlink belongs to `session`.
 pub fn record_tx_ack(session: &mut DeviceSession, record: &RecordTxAck) -> bool {
     if record.session_epoch != session.epoch || record.status != Some(TxStatus::Ok) {
         return false;

@@ -1,28 +1,34 @@
-//! Remembers which uplink counter values the log has passed over, so that it can still accept a
-//! frame that had to wait.
+//! Tracks ranges of skipped uplink frame counters (gaps), so that the cluster can accept delayed
+//! frames later.
 //!
-//! A node that is cut off keeps the frames of its gateways. Meanwhile the other nodes accept newer
-//! frames of the same devices. When the node is back, it proposes the old frames. The log accepts
-//! such a frame only if its counter value lies in a gap, so that no frame is accepted twice.
+//! During a network partition, an isolated node buffers the frames from its gateways. Meanwhile,
+//! the other nodes accept newer frames from the same devices. When the partition heals, the
+//! isolated node proposes its buffered frames. The cluster accepts a delayed frame only if its
+//! frame counter is recorded as missing. After a delayed frame is accepted, its counter is no
+//! longer recorded as missing, so a second copy is rejected.
 //!
-//! Most gaps come from frames that no gateway has received. The log forgets a gap when every member
-//! has reported that none of its own frames waits any more.
+//! Most missing uplinks never arrive, because no gateway received them. A skipped uplink can still
+//! reach the cluster only if some node has buffered it. When every member has reported an empty
+//! uplink buffer, the cluster therefore stops waiting for the missing uplinks.
 
 use crate::Gap;
 
-/// Counter values this far below the last accepted frame are forgotten. The value is the highest
-/// step between two counters that a device below LoRaWAN 1.0.4 may make.
+/// A session stops tracking a missing uplink when the uplink's frame counter is this far below the
+/// last accepted counter. This limit equals the largest frame counter jump that LoRaWAN 1.0.3 and
+/// earlier allow.
 const GAP_DEPTH: u32 = 16_384;
-/// Maximum number of gaps in one session. With more gaps, the oldest one is forgotten.
+/// Maximum number of skipped frame counter ranges that a session remembers. Beyond this limit, the
+/// session discards its oldest ranges of skipped frame counters.
 const GAPS_MAX: usize = 512;
 
-/// Records that the log accepts the frame `f_cnt`, and passes over all values between `last` and
-/// this frame. The function also forgets the gaps that no member needs.
+/// Records the frame counters between `last` and the newly accepted `f_cnt` as skipped. Also stops
+/// tracking old missing frames that are no longer expected to arrive.
 ///
-/// * `last`: the last accepted counter value; `None` before the first frame of the session.
-/// * `index`: index of the log entry that accepts the frame.
-/// * `settled`: no member has a waiting frame whose counter value lies in a gap of this log entry
-///   or of an earlier one.
+/// * `last`: the previously accepted frame counter; `None` before the first frame of the session.
+/// * `index`: index of the Raft log entry that accepts the frame.
+/// * `settled`: a Raft log index. If an entry up to this index recorded an uplink as missing, the
+///   session stops tracking that uplink. Every member has reported an empty uplink buffer since it
+///   applied those log entries. No node can therefore still deliver these missing uplinks.
 pub fn note_gap(
     gaps: &mut Option<Vec<Gap>>,
     last: Option<u32>,
@@ -42,8 +48,9 @@ pub fn note_gap(
     *gaps = Some(kept).filter(|kept| !kept.is_empty());
 }
 
-/// Removes the value `f_cnt` from its gap. Returns false if the value lies in no gap, because the
-/// log has accepted it before or has forgotten its gap.
+/// Removes `f_cnt` from the recorded ranges of skipped frame counters. Returns false if `f_cnt` is
+/// not recorded as missing. In that case, the cluster has either accepted the frame already or
+/// stopped waiting for it.
 pub fn fill_gap(gaps: &mut Option<Vec<Gap>>, f_cnt: u32, settled: u64) -> bool {
     let Some(all) = gaps else { return false };
     let has_it = |gap: &Gap| gap.since > settled && (gap.from..gap.to).contains(&f_cnt);

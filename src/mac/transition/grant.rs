@@ -1,52 +1,66 @@
-//! Grants downlink counter values to the nodes that send downlinks.
+//! Reserves downlink frame counters for the nodes that send downlinks.
 //!
-//! LoRaWAN uses the frame counter to encrypt a downlink. Two different downlinks must therefore
-//! never have the same counter value. [`DownlinkCounter::next`] never decreases. The log grants
-//! each downlink counter value at most once, and only to one node. Two nodes can never use the same
-//! counter value, even if both believe that they are the device's home node.
+//! LoRaWAN uses the frame counter as a nonce when it encrypts a downlink. Two different downlinks
+//! must therefore never share a frame counter. [`DownlinkCounter::next`] never decreases. The
+//! cluster reserves each downlink frame counter at most once, and for only one node. Two nodes
+//! therefore never use the same downlink frame counter, even if both consider themselves
+//! responsible for the device.
 //!
-//! A grant is a range of downlink counter values for one node. It contains a single value, or many
-//! for a device with confirmed uplinks or ADR. A node that has many counter values can acknowledge
-//! uplinks without asking the log. The log grants downlink counter values to the node that proposes
-//! the uplink. In two cases, the grant goes to a node that hears the device. One case is the first
-//! uplink of a session. The other case is that the home node's gateways have missed [`AWAY_MAX`]
-//! uplinks in a row. The log always grants AFCntDown values one at a time.
+//! A grant is a range of downlink frame counters that is reserved for one node. A device that uses
+//! confirmed uplinks or ADR needs downlinks regularly, so the cluster reserves its frame counters
+//! in large batches. For all other devices, the cluster reserves one frame counter at a time. As
+//! long as a node has unused frame counters in its range, it can acknowledge uplinks without asking
+//! the cluster for more. The cluster normally reserves the counters for the node that proposed the
+//! device's uplink. However, the proposing node's own gateways might be too far away to hear the
+//! device. From feature level 7 on, a session without a grant is therefore assigned to a node that
+//! hears the device. If a node's gateways miss [`AWAY_MAX`] uplinks in a row, the cluster reassigns
+//! the device to a node that hears it. The cluster always reserves AFCntDown values (LoRaWAN 1.1)
+//! one at a time.
 
 use clock::WallTime;
 use sabotage::Bug;
 
 use crate::{AcceptUplink, DeviceSession, DownlinkCounter, Grant, NodeId, Traffic};
 
-/// Minimum length of a granted range of downlink counter values. If a device needs no range, the
-/// log grants a single downlink counter value instead.
+/// Minimum number of downlink frame counters that the cluster reserves in advance for a node. This
+/// minimum applies only to devices that need downlinks regularly, because they send confirmed
+/// uplinks or use ADR. For all other devices, the cluster reserves one downlink frame counter at a
+/// time.
 const RANGE_MIN: u32 = 16;
-/// Maximum length of a granted range of downlink counter values.
+/// Maximum number of downlink frame counters that the cluster reserves in advance for a node.
 const RANGE_MAX: u32 = 256;
-/// After this many skipped downlink counter values, the log grants new counter values one by one.
-/// The log grants ranges again when the device has certainly received a downlink. A device below
-/// LoRaWAN 1.0.4 can refuse a downlink counter value that is 16,384 above the last one that it
-/// received.
+/// Limit on the number of skipped downlink frame counters. A frame counter is skipped if it is
+/// reserved but never used. When a session has skipped this many frame counters, the cluster
+/// reserves only one at a time, to avoid skipping many more. Only counters that were skipped since
+/// the device last received a downlink count towards this limit. When the number of skipped
+/// counters drops below this limit, the cluster reserves counters in batches again. The limit
+/// exists because a device with LoRaWAN 1.0.3 or earlier can reject a downlink if the frame counter
+/// jumps by 16,384.
 const SKIPPED_MAX: u32 = 8_192;
-/// If the home node's gateways miss this many uplinks in a row, another node gets the downlink
-/// counter values.
+/// The cluster reassigns a device to another node if the current node's gateways miss this many
+/// uplinks in a row. The device's downlink frame counters are then reserved for a node whose
+/// gateways can hear the device.
 pub(super) const AWAY_MAX: u8 = 8;
 
 const HOUR_MICROS: i64 = 3_600_000_000;
 
-/// Grants a new range of downlink counter values to the node `home`, or confirms its present range.
+/// Reserves a range of downlink frame counters for a node, or extends the node's current range.
+/// `home` is the node that will use the frame counters.
 ///
-/// * `cursor`: the node's first unused downlink counter value; `None` if the node knows of no
-///   range. `None` can also mean that the node has restarted and forgotten its range. If the node
-///   has forgotten its range, the log skips the unused counter values of the range.
-/// * If the node already has the newest range, it keeps this range, and `lo` rises to its first
-///   unused counter value. If fewer than half of `length` values are left, the range grows to
-///   `length` values. An extension of the range changes `hi` and [`DownlinkCounter::next`], but not
-///   the epoch.
-/// * A node without the newest range gets a new range with a higher epoch. A new range has `length`
-///   counter values and begins at `next`. The previous home node can still use the rest of its
-///   earlier range.
-/// * Returns `None` when the counter is exhausted. A device whose downlink counter is exhausted
-///   must activate again.
+/// * `cursor`: the next downlink frame counter that the node would use. `None` if the node has no
+///   record of any reserved frame counters, for example after a restart. If a node has forgotten
+///   which frame counters were reserved for it, the cluster skips those counters.
+/// * If the newest range of frame counters already belongs to the node, the function updates that
+///   range instead of creating a new one. The node has used all counters below `cursor`, so the
+///   updated range excludes them. `length` is the desired size of the range. If the node has fewer
+///   than `length / 2` unused frame counters left, the function tops them up to `length`.
+///   [`DownlinkCounter::next`] advances to the new end of the range. Extending a range does not
+///   change its `home_epoch`.
+/// * Otherwise, the function increments `home_epoch` and reserves a new range of frame counters for
+///   the node. The new range starts at [`DownlinkCounter::next`] and contains `length` frame
+///   counters. A node that holds an older range is still allowed to use its remaining counters.
+/// * Returns `None` if the downlink frame counter is exhausted. A device whose downlink counter is
+///   exhausted must activate again.
 pub fn grant_for(
     counter: &mut DownlinkCounter,
     home: NodeId,
@@ -77,9 +91,11 @@ pub fn grant_for(
     Some(grant)
 }
 
-/// Returns the unused part of the newest range of downlink counter values, which can be empty.
-/// Returns `None` if the newest range does not belong to `home`, or if `home` has forgotten it. If
-/// `cursor` lies in an earlier range, the whole newest range is still unused.
+/// Returns the unused part of the most recently reserved range of downlink frame counters. The
+/// returned range is empty if all its counters have been used. Returns `None` if the frame counters
+/// are not reserved for the given node (`home`). The result is also `None` if `cursor` is `None` or
+/// lies beyond the reserved counters. If the node has not used any of the reserved counters yet,
+/// the result contains all of them.
 pub(super) fn own_part(
     counter: &DownlinkCounter,
     home: NodeId,
@@ -90,8 +106,10 @@ pub(super) fn own_part(
     Some(Grant { lo: held.lo.max(cursor), ..held })
 }
 
-/// Withdraws the downlink counter values of a node that has restarted. A restarted node might not
-/// know which counter values it has used, so the log skips the rest of its range.
+/// Invalidates the downlink frame counters that are reserved for a node, after that node has
+/// restarted. A restarted node might not remember which of its reserved frame counters it has used.
+/// To avoid reusing a frame counter, the cluster skips all counters that are still reserved for the
+/// node.
 pub fn void_grants(session: &mut DeviceSession, node: NodeId) {
     for counter in [&mut session.n_f_cnt_down, &mut session.a_f_cnt_down] {
         if sabotage::planted(Bug::GrantGivenBack) {
@@ -103,40 +121,43 @@ pub fn void_grants(session: &mut DeviceSession, node: NodeId) {
     }
 }
 
-/// Withdraws the newest range of downlink counter values, and skips the unused ones.
+/// Invalidates the most recently reserved range of downlink frame counters. The range's unused
+/// counters are added to the total of skipped counters.
 fn abandon(counter: &mut DownlinkCounter) {
     if let Some(grant) = counter.grant.take() {
         skip(counter, grant.hi - grant.lo);
     }
 }
 
-/// Withdraws the newest range of downlink counter values, and raises the next counter value to
-/// `next`.
+/// Invalidates the most recently reserved range of downlink frame counters, and advances the
+/// counter to at least `next`.
 pub fn raise_next(counter: &mut DownlinkCounter, next: u32) {
     abandon(counter);
     skip(counter, next.saturating_sub(counter.next));
     counter.next = counter.next.max(next);
 }
 
-/// Adds `numbers` to the count of skipped downlink counter values. A skipped value might never have
-/// been used.
+/// Increases the count of skipped downlink frame counters by `numbers`. The count can be higher
+/// than the true number of skipped frame counters. The cluster counts a reserved frame counter as
+/// skipped unless it knows that a node has used the counter.
 pub(super) fn skip(counter: &mut DownlinkCounter, numbers: u32) {
     let skipped = counter.skipped.unwrap_or(0).saturating_add(numbers);
     counter.skipped = Some(skipped).filter(|skipped| *skipped > 0);
 }
 
-/// Records that the device has probably received the downlink with the counter value `number`. A
-/// downlink counts as received if the device has acknowledged it, or a gateway has reported it as
-/// sent. Downlink counter values below a received one no longer count as skipped.
+/// Records that the device has probably received the downlink with the frame counter `number`. A
+/// downlink is considered received if the device has acknowledged it, or if a gateway has reported
+/// it as sent. Frame counters up to `number` are removed from the total of skipped counters.
 pub(super) fn note_received(counter: &mut DownlinkCounter, number: u32) {
     let unheard = counter.grant.map_or(counter.next, |grant| grant.lo);
     let above = unheard.saturating_sub(number.saturating_add(1));
     counter.skipped = counter.skipped.map(|skipped| skipped.min(above)).filter(|many| *many > 0);
 }
 
-/// Grants downlink counter values when the log accepts an uplink. Returns the granted counter
-/// values if the proposing node got them. The module documentation says when another node gets the
-/// downlink counter values.
+/// Reserves downlink frame counters when the cluster accepts an uplink. Returns the range reserved
+/// for the node that proposed the uplink, or `None` if nothing is reserved for that node. See the
+/// module documentation for the cases in which the frame counters are reserved for a different
+/// node.
 pub(super) fn grant_with_uplink(
     session: &mut DeviceSession,
     uplink: &AcceptUplink,
@@ -163,11 +184,11 @@ pub(super) fn grant_with_uplink(
     }
 }
 
-/// Grants NFCntDown values for a downlink that the log plans.
+/// Reserves NFCntDown values when the cluster schedules a downlink.
 ///
-/// * The answered uplink may have changed the device's home node. The former home node gets only
-///   one downlink counter value, for its last answer. The new home node gets higher downlink
-///   counter values.
+/// * When the cluster accepts an uplink, it might reassign the device to another node. The old node
+///   must still send one last response, so the cluster reserves a single frame counter for it. The
+///   cluster then reserves a fresh range of higher frame counters for the new node.
 pub(super) fn grant_with_plan(
     session: &mut DeviceSession,
     home: NodeId,
@@ -203,11 +224,14 @@ fn is_scarce(session: &DeviceSession) -> bool {
     session.n_f_cnt_down.skipped.is_some_and(|skipped| skipped >= SKIPPED_MAX)
 }
 
-/// Calculates how many downlink counter values the log grants at once. The result is 1 if the
-/// device uses neither confirmed uplinks nor ADR, or if too many counter values were skipped.
-/// Otherwise it is [`RANGE_MIN`], and [`RANGE_MAX`] after a confirmed uplink in this or the
-/// previous hour. Below feature level 7 it is the number of confirmed uplinks per hour plus one,
-/// within these limits.
+/// Calculates how many downlink frame counters to reserve at a time. A device that uses neither
+/// confirmed uplinks nor ADR rarely needs a downlink, so its frame counters are reserved one at a
+/// time. Large batches can leave many counters unused, so a session that has already skipped too
+/// many counters also gets one at a time. In all other cases, the range size is [`RANGE_MIN`] or
+/// [`RANGE_MAX`]. The cluster reserves `RANGE_MAX` frame counters if the device sent a confirmed
+/// uplink in the current or previous hour. Below feature level 7, the number of reserved counters
+/// depends on the device's traffic. For a device that sends n confirmed uplinks per hour, the
+/// cluster reserves n + 1 counters. That number is clamped to `RANGE_MIN..=RANGE_MAX`.
 fn grant_length(session: &DeviceSession, now: WallTime) -> u32 {
     let confirmed = session.traffic.map_or(0, |traffic| traffic.confirmed_per_hour(now));
     if is_scarce(session) || confirmed == 0 && !session.adr {
@@ -234,7 +258,8 @@ impl Traffic {
         self.confirmed = self.confirmed.saturating_add(confirmed.into());
     }
 
-    /// Returns the number of confirmed uplinks in this or the previous hour, whichever is higher.
+    /// Returns the larger of two counts: the confirmed uplinks in the current hour, and those in
+    /// the previous hour.
     fn confirmed_per_hour(&self, now: WallTime) -> u16 {
         match hour_of(now).saturating_sub(self.hour) {
             0 => self.confirmed.max(self.confirmed_before),

@@ -1,14 +1,17 @@
-//! Checks with a model that no downlink counter value is sent twice, whatever the order of events.
-//! The model checker tries every order of events in a small cluster. The model calls the real
-//! functions of [`super::grant`].
+//! Uses a model checker to verify that no downlink frame counter is ever sent twice. The model
+//! checker tries every order of events in a small cluster. Frame counters are reserved by the
+//! production code in [`super::grant`], not by a simplified copy.
 //!
-//! The model has three nodes and one log. The log may accept proposals in any order, and may never
-//! accept some of them. In the model, a node may apply log entries late or not at all. A node that
-//! applies no log entries represents a node that is paused, disconnected or slow. A node that does
-//! not apply the log goes on using the downlink counter values that it has. When a node restarts,
-//! its memory is empty, but it keeps its disk and its applied state. The restarted node asks the
-//! log to withdraw its downlink counter values. Until the node has applied the withdrawal, it
-//! continues at the downlink counter value on its disk.
+//! The model has three nodes and one replicated log. Proposals can be committed in any order, and
+//! some might never be committed. In the model, a node can apply log entries late or not at all.
+//! The model simulates a paused, disconnected or slow node by not letting it apply log entries. As
+//! in production, a lagging node keeps using the downlink frame counters that were reserved for it
+//! earlier. A restart erases a node's in-memory record of which frame counter to use next. Two
+//! things survive a restart: the node's copy of the replicated state, and its on-disk record of the
+//! frame counters it has used. After a restart, the node proposes a log entry that invalidates its
+//! reserved downlink frame counters. Until the node applies that invalidation, it is allowed to use
+//! the rest of its reserved counters. The node's on-disk record tells it which frame counter to use
+//! next.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -26,7 +29,7 @@ type Voiding = fn(&mut DownlinkCounter, NodeId);
 struct Cluster {
     granting: Granting,
     voiding: Voiding,
-    /// Whether a node writes a downlink counter value to the disk before it sends the frame.
+    /// Whether a node persists a downlink frame counter to disk before sending the frame.
     is_written_first: bool,
     asks: u8,
     starts: u8,
@@ -35,7 +38,7 @@ struct Cluster {
 
 const TWICE: &str = "no number leaves twice";
 
-/// How many downlink counter values a node gets at once.
+/// Number of downlink frame counters in each new reservation.
 const LENGTH: u32 = 2;
 
 impl Cluster {
@@ -59,7 +62,8 @@ fn void_by_session(counter: &mut DownlinkCounter, node: NodeId) {
     *counter = whole.n_f_cnt_down;
 }
 
-/// The content of a proposal to the log.
+/// The operation that a node proposes to the cluster. A node asks the cluster either to reserve
+/// frame counters or to invalidate them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Wish {
     Numbers { cursor: Option<u32> },
@@ -69,14 +73,15 @@ enum Wish {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Proposal {
     node: usize,
-    /// Number of starts of the node before it made the proposal. A node that restarts after its
-    /// proposal gets no reply.
+    /// The node's boot counter at the time of the proposal. A node that restarts after making a
+    /// proposal receives no reply.
     start: u8,
     wish: Wish,
 }
 
-/// A node's position in its range of downlink counter values. The model does not use `hi` in the
-/// copy on the disk.
+/// A node's current position in its reserved range of downlink frame counters. After a restart, a
+/// node reads the next counter from the simulated disk, and the upper bound (`hi`) from the
+/// replicated state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Cursor {
     home_epoch: u32,
@@ -102,13 +107,13 @@ struct World {
     asks: u8,
     starts: u8,
     frames: u8,
-    /// For each sent downlink counter value: the sending node, and the epoch of the range that
-    /// contains the value.
+    /// The downlinks sent so far, keyed by frame counter. Each entry records which node sent the
+    /// downlink, and which reserved range (`home_epoch`) the counter came from.
     sent: BTreeMap<u32, (usize, u32)>,
     wrong: Wrong,
 }
 
-/// The faults that have happened in the modelled cluster.
+/// The safety violations that have occurred in the modelled cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Wrong {
     twice: bool,
@@ -118,25 +123,31 @@ struct Wrong {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// A node asks the log for downlink counter values.
+    /// A node asks the cluster to reserve downlink frame counters.
     Ask(usize),
-    /// The log accepts a proposal.
+    /// The cluster commits a proposal.
     Decide(usize),
-    /// Applies log entries to a node, up to its own next proposal. The model need not apply these
-    /// entries one by one. A node learns nothing from the entries of other nodes, except after a
-    /// restart.
+    /// In this step, a node applies a batch of log entries. The batch ends with the first unapplied
+    /// entry that the node itself proposed. Applying log entries one at a time would make the model
+    /// checker explore more states without finding more bugs. In this model, a node gets new frame
+    /// counters only by requesting them, so it normally ignores other nodes' log entries. Other
+    /// nodes' entries matter only after a restart, when the node checks the replicated state to see
+    /// who holds the newest counters.
     Apply(usize),
-    /// A node writes a downlink counter value to the disk and sends a frame.
+    /// In this step, a node records a frame counter on disk as used, and then sends a downlink with
+    /// that counter.
     Send(usize),
-    /// A node restarts. `amid`: whether the node stopped during a [`Step::Send`]. `behind`: whether
-    /// the node starts without the latest log entries.
+    /// A node restarts. The `amid` flag is true if the node crashed partway through a
+    /// [`Step::Send`]. `behind`: true if the node boots without first catching up on the replicated
+    /// log.
     Start { at: usize, amid: bool, behind: bool },
 }
 
 impl Node {
-    /// Returns the downlink counter values that a restarted node uses until it learns that the log
-    /// has withdrawn them. The node's disk shows which counter values of its range are already
-    /// used.
+    /// Returns the range of downlink frame counters that a node can keep using after a restart. A
+    /// restarted node proposes a log entry that invalidates its old frame counters, and can use
+    /// them until it applies that entry. The node's on-disk record shows which of these frame
+    /// counters were used before the restart.
     fn recover(&self, me: NodeId) -> Option<Cursor> {
         let grant = self.counter.grant.filter(|grant| grant.home == me)?;
         let disk = self.disk.filter(|disk| disk.home_epoch >= grant.home_epoch);
@@ -147,7 +158,8 @@ impl Node {
         Some(Cursor { home_epoch: grant.home_epoch, next, hi: grant.hi })
     }
 
-    /// Accepts a grant by the same rules as the real state machine.
+    /// Starts using a range of downlink frame counters that the cluster has reserved for this node.
+    /// The rules are the same as in the production code.
     fn adopt(&mut self, asked: Option<u32>, grant: Grant) {
         let Grant { home_epoch, lo, hi, .. } = grant;
         self.memory = match self.memory {
@@ -184,8 +196,9 @@ impl World {
         }
     }
 
-    /// Returns the log position after the next entry that this node has proposed. A single step of
-    /// the model applies all entries before the returned position.
+    /// Returns how many log entries a node will have applied after its next `Step::Apply`. `at` is
+    /// the node's index. Each `Step::Apply` applies log entries until it has applied one that the
+    /// node itself proposed.
     fn next_own(&self, at: usize) -> Option<usize> {
         let first = self.nodes[at].applied;
         let rest = self.log.iter().skip(first);
@@ -198,8 +211,10 @@ impl World {
         self.air.sort_unstable();
     }
 
-    /// Uses the next downlink counter value of a node. `is_written`: whether the value reaches the
-    /// disk. `has_left`: whether the node sends the frame.
+    /// Makes a node send a downlink with the next frame counter from its reserved range.
+    /// `is_written`: whether the node records on disk that the counter has been used. `has_left`:
+    /// whether the downlink is actually transmitted. Pass false to simulate a crash just before the
+    /// transmission.
     fn send(&mut self, at: usize, is_written: bool, has_left: bool) -> Option<()> {
         let node = &mut self.nodes[at];
         let drawn = node.memory.filter(|cursor| cursor.next < cursor.hi)?;
@@ -219,16 +234,17 @@ impl World {
         Some(())
     }
 
-    /// Returns whether a node still has old downlink counter values after another node has used
-    /// newer ones.
+    /// Returns true if one node has sent a downlink from a newer counter range while another node
+    /// can still use an older range.
     fn is_overtaken_and_able(&self) -> bool {
         let newest = self.sent.values().map(|(_, epoch)| *epoch).max().unwrap_or(0);
         let memory = |node: &Node| node.memory.filter(|cursor| cursor.next < cursor.hi);
         self.nodes.iter().filter_map(memory).any(|cursor| cursor.home_epoch < newest)
     }
 
-    /// Returns whether a restarted node still has downlink counter values that the log has already
-    /// withdrawn.
+    /// Returns true if a restarted node still holds usable frame counters that were reserved before
+    /// its restart. The node can use the old counters until it applies the log entry that announces
+    /// its restart.
     fn is_started_and_able(&self) -> bool {
         self.nodes.iter().enumerate().any(|(at, node)| {
             let void = Proposal { node: at, start: node.start, wish: Wish::Void };
@@ -238,7 +254,8 @@ impl World {
         })
     }
 
-    /// Returns whether the device has a new home node although no node has restarted.
+    /// Returns true if responsibility for the device has moved from one node to another. Always
+    /// returns false if the log contains an entry for a node restart.
     fn is_taken_over(&self) -> bool {
         let is_void = self.log.iter().any(|entry| entry.wish == Wish::Void);
         let is_other =
@@ -249,8 +266,9 @@ impl World {
         !is_void && self.nodes.iter().enumerate().any(holds)
     }
 
-    /// Returns whether the log has extended a range of downlink counter values. Without an
-    /// extension, each epoch has at most `LENGTH` counter values.
+    /// Returns whether the cluster has extended an existing range of downlink frame counters. Each
+    /// new range of frame counters has the size `LENGTH`. If more than `LENGTH` counters per range
+    /// have been reserved, some range must therefore have been extended.
     fn is_extended(&self) -> bool {
         let counters = self.nodes.iter().map(|node| node.counter);
         counters.into_iter().any(|counter| counter.next > counter.home_epoch * LENGTH)
@@ -280,7 +298,9 @@ impl Model for Cluster {
             if can_send {
                 steps.push(Step::Send(at));
             }
-            // All nodes behave alike, so the model tries only one order of their first proposals.
+            // The nodes are interchangeable, so it does not matter which node proposes first. To
+            // shrink the state space, node n is allowed to make its first proposal only after node
+            // n-1 has made one.
             if at > 0 && !world.nodes[at - 1].has_spoken {
                 break;
             }
@@ -350,7 +370,8 @@ impl Model for Cluster {
     }
 }
 
-/// Runs the model checker, and returns the names of the first violated properties.
+/// Runs the model checker and returns the names of the violated properties. The search stops at the
+/// first violation, so the list might be incomplete.
 fn failures(cluster: Cluster) -> Vec<&'static str> {
     let checker = cluster.checker().threads(2).finish_when(HasDiscoveries::AnyFailures);
     let checker = checker.spawn_bfs().join();

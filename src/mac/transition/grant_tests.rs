@@ -1,4 +1,5 @@
-//! Tests how the log grants downlink counter values, with examples and with random requests.
+//! Example-based and randomised tests of how the cluster reserves downlink frame counters for
+//! nodes.
 
 use std::collections::BTreeMap;
 
@@ -49,8 +50,8 @@ fn a_home_that_forgot_and_another_home_start_beyond() {
     assert_eq!(grant_for(&mut n, OTHER, Some(10), 1), range(OTHER, 3, 13, 14));
     assert_eq!(grant_for(&mut n, HOME, Some(10), 2), range(HOME, 4, 14, 16));
     assert_eq!(n.skipped, Some(9));
-    // The node still uses its earlier range, so all counter values of its newest range are still
-    // unused.
+    // Counters 14 and 15 are reserved for the node. The node reports 10 as its next counter, which
+    // is below 14, so counters 14 and 15 are still unused.
     assert_eq!(grant_for(&mut n, HOME, Some(10), 2), range(HOME, 4, 14, 16));
 }
 
@@ -93,7 +94,8 @@ fn a_range_is_an_hour_of_confirmed_uplinks() {
         longest = longest.max(length(grant));
     }
     assert_eq!(longest, 256);
-    // Confirmed uplinks of the previous hour still count, but older ones do not.
+    // The number of reserved frame counters depends on how many confirmed uplinks the device sent
+    // in the current and previous hour. Older uplinks have no effect.
     let hour = 3_600;
     let mut later = s.clone();
     assert_eq!(length(accept(&mut later, &quiet(500), at(hour))), 256);
@@ -164,21 +166,24 @@ fn the_grant_follows_the_device_after_eight_uplinks_without_a_copy_at_home() {
     let mut back = s.clone();
     assert_eq!(accept(&mut s, &heard_by(18, Some(OTHER), 5), at(1)), None, "another node's now");
     assert_eq!(s.n_f_cnt_down.grant, range(OTHER, 2, 21, 37));
-    // The former home node gets one downlink counter value for its answer, and the new home node
-    // gets a new range.
+    // The device is now assigned to `OTHER`, but `HOME` proposed the last uplink and must respond
+    // to it. The cluster reserves one downlink frame counter for that response. The node that takes
+    // over the device gets the next 16 frame counters.
     assert_eq!(planned(&mut s, HOME, Some(5)), range(HOME, 3, 37, 38));
     assert_eq!(s.n_f_cnt_down.grant, range(OTHER, 4, 38, 54));
     let there = AcceptUplink { home: OTHER, ..heard_by(19, None, 21) };
     assert_eq!(accept(&mut s, &there, at(2)), range(OTHER, 4, 38, 54));
     assert_eq!(planned(&mut s, HOME, Some(5)), range(HOME, 5, 54, 70), "a take-over again");
-    // When a gateway of the home node hears an uplink, the count of missed uplinks starts again.
+    // The cluster reassigns a device only if the current node's gateways miss eight uplinks in a
+    // row. A single uplink through one of the node's own gateways resets the number of misses to
+    // zero.
     accept(&mut back, &heard_by(18, Some(HOME), 5), at(1));
     for f_cnt in 19..26 {
         assert!(accept(&mut back, &heard_by(f_cnt, Some(OTHER), 5), at(1)).is_some());
     }
     assert_eq!(accept(&mut back, &heard_by(26, Some(NodeId(3)), 5), at(1)), None);
     assert_eq!(back.n_f_cnt_down.grant.unwrap().home, NodeId(3), "the node that hears it now");
-    // A change of the device's home node also restarts the count of missed uplinks.
+    // The count of missed uplinks starts over when another node takes over the device.
     let third = AcceptUplink { home: OTHER, ..heard_by(27, Some(NodeId(3)), 0) };
     assert_eq!(accept(&mut back, &third, at(2)).unwrap().home, OTHER);
 }
@@ -192,7 +197,8 @@ fn the_node_that_hears_a_new_device_gets_a_long_grant_at_once() {
     assert_eq!(s.n_f_cnt_down.grant, range(OTHER, 1, 5, 261));
     let there = AcceptUplink { home: OTHER, confirmed: true, ..heard_by(11, None, 5) };
     assert_eq!(accept(&mut s, &there, at(1)), range(OTHER, 1, 5, 261), "it goes on");
-    // The log has voided the range, because the node has started.
+    // Simulate a node restart, which invalidates the downlink frame counters that the cluster had
+    // reserved for the node.
     void_grants(&mut s, OTHER);
     let back = AcceptUplink { cursor: None, ..heard_by(12, Some(OTHER), 0) };
     assert_eq!(accept(&mut s, &back, at(2)), None);
@@ -225,24 +231,28 @@ fn too_many_skipped_numbers_end_ranges_until_a_downlink_is_received() {
         f_cnt += 1;
         accept(s, &AcceptUplink { cursor: None, ..uplink(f_cnt, 1) }, at(0)).unwrap()
     };
-    // The node forgets its range before each proposal, so each proposal skips 16 downlink counter
-    // values.
+    // Each proposal has `cursor: None`, as if the node had just restarted and forgotten its
+    // reserved frame counters. The cluster cannot tell which of the 16 reserved counters the node
+    // has used, so it skips all 16 each time.
     let starts = (0..).take_while(|_| length(Some(ask_anew(&mut s))) == 16).count();
     assert_eq!((starts, scarce(&s)), (8_192 / 16 + 1, true));
     let low = s.n_f_cnt_down;
     let last = ask_anew(&mut s);
     assert_eq!((length(Some(last)), low.next), (1, last.lo), "one number is still granted");
-    // The number of skipped downlink counter values stays far below the gap that a 1.0.3 device
-    // accepts.
+    // The number of skipped frame counters stays far below the largest jump that a LoRaWAN 1.0.3
+    // device accepts.
     assert!(last.hi - 5 < 16_384 - 8_000);
-    // A report about an old downlink counter value changes nothing. If a gateway reports the newest
-    // downlink counter value as sent, the log grants whole ranges again.
+    // A TX_ACK for an old downlink frame counter changes nothing. When a gateway reports the newest
+    // downlink as sent (TX_ACK), the cluster assumes that the device received it. The earlier
+    // skipped counters then no longer matter. The cluster then goes back to reserving 16 counters
+    // at a time.
     let mut early = s.clone();
     record_tx_ack(&mut early, &sent(5));
     assert_eq!(length(Some(ask_anew(&mut early))), 1);
     record_tx_ack(&mut s, &sent(last.lo));
     assert_eq!((length(Some(ask_anew(&mut s))), scarce(&s)), (16, false));
-    // After the device has acknowledged a downlink, the skipped counter values no longer count.
+    // The count of skipped frame counters is also cleared when the device acknowledges the latest
+    // downlink.
     let p = profile("EU868");
     let data = Bytes::new();
     let f_cnt_down = early.n_f_cnt_down.next - 1;
@@ -267,9 +277,9 @@ fn numbers_passed_over_for_a_new_activation_are_skipped() {
     assert_eq!((again.n_f_cnt_down.next, again.n_f_cnt_down.skipped), (40, Some(35)));
 }
 
-/// A simplified home node, with its position in a range of downlink counter values. Only the newest
-/// range is valid, and the node never uses a counter value twice. `held`: the epoch of the range,
-/// the next counter value, and the end of the range.
+/// A simplified node that sends downlinks from a reserved range of frame counters. The node uses
+/// only the range that it received most recently, and never uses a frame counter twice. The tuple
+/// in `held` is `(home_epoch, next unused counter, exclusive upper bound)`.
 #[derive(Clone, Copy, Debug, Default)]
 struct Home {
     held: Option<(u32, u32, u32)>,
@@ -324,7 +334,8 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// One session, with all downlink counter values that were granted and sent in it.
+/// The state of one random test run. For each downlink frame counter, the test records the node
+/// that it was reserved for and the node that used it.
 struct Story {
     session: DeviceSession,
     homes: [Home; 3],

@@ -1,15 +1,15 @@
-//! Pure functions that change a [`crate::DeviceSession`]. Only code that applies entries of the log
-//! can change sessions with these functions.
+//! Pure functions that change a [`crate::DeviceSession`]. Only code that applies Raft log entries
+//! is allowed to change sessions with these functions.
 //!
-//! The functions use no clock, no random numbers and no keys. The same session and the same command
-//! give the same session on every node, byte for byte. [`crate::Mac`] also calls the functions that
-//! only read ([`classify()`], [`plan()`]). With these functions, [`crate::Mac`] predicts what the
-//! log will decide. A wrong prediction only leads to an unnecessary proposal, never to a wrong
-//! frame.
+//! The functions use no clock, no random numbers and no keys. The functions are deterministic:
+//! given equal inputs, every node computes an identical session, byte for byte. [`crate::Mac`] also
+//! calls the read-only functions, [`classify()`] and [`plan()`]. By running `classify` and `plan`
+//! locally, a node can predict the result of a Raft proposal before submitting it. A wrong
+//! prediction can cause an unnecessary Raft proposal, but never an incorrect frame.
 //!
 //! To process an uplink, call [`accept_uplink()`], [`apply_mac_answers()`] and [`confirm()`]. To
-//! process a downlink, call [`plan()`] and [`hand_out()`], and call [`record_tx_ack()`] when its
-//! gateway has reported.
+//! process a downlink, call [`plan()`] and [`hand_out()`], and then [`record_tx_ack()`] when the
+//! gateway's TX_ACK arrives.
 
 mod activate;
 mod answers;

@@ -1,10 +1,12 @@
-//! Decides what a downlink contains (MAC requests, one queue item, FPending), and which counter
-//! value it gets.
+//! Decides the contents of a downlink (MAC requests, one queue item, FPending) and its frame
+//! counter.
 //!
-//! [`plan`] only makes a decision, and changes nothing. [`plan`] runs when an entry of the log is
-//! applied. The sending node also calls [`plan`], to find out whether the log must decide anything.
-//! If the log has nothing to decide, the node sends a bare acknowledgement without asking it.
-//! [`hand_out`] changes the session, so only code that applies the log calls it.
+//! [`plan`] only computes a decision and has no side effects. Every node calls [`plan`] when it
+//! applies a Raft log entry that requests a downlink. Before a node proposes a downlink, it calls
+//! [`plan`] locally to check whether the downlink needs a Raft commit at all. A plain ACK changes
+//! no replicated state, so the node can send it without making a proposal. [`hand_out`] updates the
+//! device's session to reflect the downlink that [`plan`] has chosen. Sessions are replicated, so
+//! this function must only be called while applying a Raft log entry.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -16,28 +18,31 @@ use crate::{
     PlanReply,
 };
 
-/// Maximum number of downlink counter values that can be skipped to reach the value of an encrypted
-/// queue item.
+/// An application that encrypts its own payload also chooses the downlink frame counter. If an
+/// application chooses a frame counter that lies ahead of the server's, the server skips forward by
+/// at most this amount.
 const ENCRYPTED_SKIP_MAX: u32 = 1_024;
 
 /// The state of an item in the downlink queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ItemState {
-    /// The item waits in the downlink queue.
+    /// The item is waiting in the downlink queue.
     Queued,
-    /// The log has assigned the queue item to a node, which may already be sending it. The log
-    /// never assigns an unconfirmed item to a second downlink.
+    /// The cluster has assigned the queue item to a node, which might already be sending it. An
+    /// unconfirmed queue item is assigned to at most one downlink.
     HandedOut,
-    /// The queue item was sent, and waits for the device's acknowledgement.
+    /// The queue item has been sent and is awaiting the device's acknowledgement.
     AwaitsAck {
-        /// Counter value of the downlink that carried the queue item.
+        /// Frame counter of the downlink that carried the queue item.
         f_cnt_down: u32,
-        /// Wall time at which the queue item was assigned or sent.
+        /// Wall-clock time at which the cluster assigned the queue item to a node for sending. If
+        /// the queue item was imported from another network server, this is the original send time,
+        /// if known.
         since: WallTime,
     },
 }
 
-/// The data that [`plan`] needs about a queue item.
+/// An item in a device's downlink queue, reduced to the fields that [`plan`] needs.
 #[derive(Clone, Debug)]
 pub struct QueueItem<'a> {
     /// Identifies the queue item.
@@ -48,8 +53,8 @@ pub struct QueueItem<'a> {
     pub confirmed: bool,
     /// Payload of the queue item: plaintext, or ciphertext if `encrypted_f_cnt` is set.
     pub data: &'a Bytes,
-    /// The downlink counter value for which the application has encrypted the payload; `None` if
-    /// the payload is plaintext.
+    /// The downlink frame counter that the application used to encrypt the payload; `None` if the
+    /// payload is plaintext.
     pub encrypted_f_cnt: Option<u32>,
     /// Time at which the queue item expires; `None` if it never does.
     pub expires_at: Option<WallTime>,
@@ -57,21 +62,23 @@ pub struct QueueItem<'a> {
     pub state: ItemState,
 }
 
-/// Why a queue item is dropped before it was sent. Each reason for dropping a queue item has its
-/// own `log` event.
+/// The reason why a queue item is discarded without being sent. Each reason is reported to the
+/// application in an event of type `log`, with a distinct code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiscardReason {
-    /// The queue item is too long for both receive windows: log code DOWNLINK_PAYLOAD_SIZE.
+    /// The queue item is too long for either receive window. The event's code is
+    /// DOWNLINK_PAYLOAD_SIZE.
     TooLarge,
-    /// The queue item has expired: log code EXPIRED.
+    /// The queue item has expired. The event's code is EXPIRED.
     Expired,
-    /// The item is encrypted for a downlink counter value that is too high or belongs to another
-    /// node: log code F_CNT_DOWN.
+    /// The application encrypted the queued payload with a downlink frame counter that is already
+    /// taken or too far ahead. The event's code is F_CNT_DOWN. A frame counter is considered taken
+    /// if it might already have been used, for example by another node.
     WrongFCnt,
 }
 
 impl DiscardReason {
-    /// The text of the `log` event about the dropped item.
+    /// The text of the `log` event that reports the discarded item.
     #[must_use]
     pub const fn description(self) -> &'static str {
         match self {
@@ -87,20 +94,20 @@ impl DiscardReason {
 /// The planned content of one downlink.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The MAC requests for the downlink, in order. The planned downlink is already counted in the
-    /// `tries` of each request.
+    /// The MAC requests to include in the downlink, in order. Each MAC request's `tries` count
+    /// already includes this downlink.
     pub requests: Vec<PendingRequest>,
-    /// The queue item for the downlink, if an item is ready to be sent and fits into the frame with
-    /// the MAC commands.
+    /// The queue item to send; `None` if no item is ready, or if the MAC commands leave too little
+    /// room for it.
     pub item: Option<HandedOut>,
-    /// The queue items that are dropped, each with the reason.
+    /// The queue items to discard, each with a reason.
     pub discarded: Vec<([u8; 16], DiscardReason)>,
     /// Whether the device's downlink queue has more items.
     pub f_pending: bool,
 }
 
 impl Plan {
-    /// Returns whether the plan is empty: no MAC request, no queue item, and no item to drop.
+    /// Returns true if there is no MAC request to send, and no queue item to send or discard.
     #[must_use]
     pub fn decides_nothing(&self) -> bool {
         self.requests.is_empty() && self.item.is_none() && self.discarded.is_empty()
@@ -114,12 +121,12 @@ impl Plan {
 /// Decides what a downlink contains. This function is pure: it changes neither the session nor the
 /// queue.
 ///
-/// * `queue`: the device's queue items, oldest first. A confirmed queue item that waits for its
-///   acknowledgement holds back the items behind it. An uplink gets at most one queue item, even if
-///   another node also answers it.
-/// * `now`: the time of the replicated state.
-/// * MAC commands take precedence over queue items. A queue item waits if it does not fit into the
-///   frame together with the MAC commands.
+/// * `queue`: the device's queue items, oldest first. A confirmed item that is awaiting
+///   acknowledgement blocks all later items in the queue. At most one queue item is sent per
+///   uplink, even if two nodes respond to the same uplink.
+/// * `now`: the cluster's replicated wall-clock time.
+/// * MAC commands take precedence over queue items. A queue item stays in the queue if it does not
+///   fit into the frame together with the MAC commands.
 #[must_use]
 pub fn plan(
     session: &DeviceSession,
@@ -158,13 +165,15 @@ pub fn plan(
     plan
 }
 
-/// Applies a plan to the session: MAC requests, time of the DevStatusReq, and new downlink counter
-/// values.
+/// Records a planned downlink in the session. The downlink's MAC requests are stored until the
+/// device answers them. A DevStatusReq is not stored with the pending requests; the session only
+/// records when the status was requested. The function also reserves downlink frame counters.
 ///
-/// * Returns the reply to the sending node, and the counter value of its next downlink. If the
-///   queue item is confirmed, the caller must store this counter value in the item.
-/// * The caller removes the items in `plan.discarded`, and writes a `log` event for each. The
-///   caller also marks `plan.item` as assigned to the sending node.
+/// * Returns two values: the reply to the proposal, and the downlink's frame counter. For a
+///   confirmed downlink, the caller must store the returned frame counter in the queue item.
+/// * The caller removes the items in `plan.discarded`, and emits an event of type `log` for each.
+///   If `plan.item` is set, the caller must change that item's state to show that a node is sending
+///   it.
 pub fn hand_out(
     session: &mut DeviceSession,
     plan: &Plan,
@@ -207,16 +216,17 @@ pub fn hand_out(
     (reply, number)
 }
 
-/// The downlink counter value that the sending node would use now. A node without a range uses the
-/// value `next`, which was never granted.
+/// Returns the downlink frame counter that the sending node would use next. If the node has no
+/// reserved range, the function returns the frame counter at which a new range would start.
 fn next_number(counter: &DownlinkCounter, home: NodeId, cursor: Option<u32>) -> u32 {
     own_part(counter, home, cursor).map_or(counter.next, |held| held.lo)
 }
 
-/// Changes the next downlink counter value of the sending node to `wanted`. The value `wanted` is
-/// in the node's range, or was never granted.
+/// Skips ahead so that the node's next downlink uses the frame counter `wanted`. The frame counter
+/// `wanted` must not have been reserved for any other node.
 ///
-/// * Returns the sending node's first unused downlink counter value after the change.
+/// * Returns the frame counter that the node will use next, or `None` if the cluster must first
+///   reserve new counters for the node.
 fn move_to(
     counter: &mut DownlinkCounter,
     home: NodeId,
@@ -256,8 +266,11 @@ fn judge(
     };
     let wanted = item.encrypted_f_cnt?;
     let usable = next_number(counter, ask.home, cursor);
-    // Two kinds of downlink counter values are safe: those in the node's own range, and those that
-    // were never granted. A value that was granted to another node might already be used.
+    // The application encrypted the payload for one specific frame counter (`wanted`). The payload
+    // can be sent only if no other downlink has used that counter. A frame counter is safe to use
+    // if it has never been reserved. The sending node can also safely use any unused frame counter
+    // from its own reserved range. A frame counter that was reserved for another node might already
+    // have been used.
     let own = own_part(counter, ask.home, cursor);
     let is_own = own.is_some_and(|held| (held.lo..held.hi).contains(&wanted));
     let reachable =

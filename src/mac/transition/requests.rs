@@ -1,9 +1,10 @@
-//! Chooses the MAC requests that a session needs. Most MAC requests tell the device a setting of
-//! its profile that it does not use yet.
+//! Decides which MAC requests the server should send to a device. The server sends a MAC request
+//! when a device's settings differ from its device profile. The server also sends periodic status
+//! requests (DevStatusReq).
 //!
 //! The server repeats a MAC request in every downlink until the device answers it, at most
-//! [`TRIES_MAX`] times. The server also gives up a MAC request after [`REJECTIONS_MAX`] rejections.
-//! Source: LoRaWAN 1.0.4 §5.
+//! [`TRIES_MAX`] times. The server also abandons a MAC request after the device has rejected it
+//! [`REJECTIONS_MAX`] times. Source: LoRaWAN 1.0.4 §5.
 
 use clock::{Duration, WallTime};
 use lorawan::{DownlinkMacCommand, LINK_ADR_KEEP, LinkAdrReq, MacCommand as _, Region};
@@ -18,9 +19,10 @@ pub(super) const CID_DEV_STATUS: u8 = 0x06;
 pub(super) const CID_NEW_CHANNEL: u8 = 0x07;
 pub(super) const CID_RX_TIMING_SETUP: u8 = 0x08;
 
-/// Number of downlinks in which the server sends an unanswered MAC request before it gives up.
+/// Maximum number of times that the server sends a MAC request without getting an answer.
 pub(super) const TRIES_MAX: u8 = 16;
-/// Number of rejections after which the server no longer makes a MAC request in this session.
+/// Number of rejections after which the server stops sending a MAC request for the rest of the
+/// session.
 pub(super) const REJECTIONS_MAX: u8 = 2;
 
 const LINK_ADR_REQ_LEN: usize = 5;
@@ -72,9 +74,9 @@ struct Context<'a> {
 
 type Builder = fn(&Context<'_>) -> Vec<DownlinkMacCommand>;
 
-/// Number of downlinks that have carried the same MAC request so far. LinkADRReq commands that
-/// differ only in data rate and power count as the same request. Data rate and power in a
-/// LinkADRReq only repeat the device's current values.
+/// Number of downlinks that have carried the same MAC request so far. The comparison ignores the
+/// data rate and TX power in a LinkADRReq, because this server uses the command only to set channel
+/// masks.
 fn tries_before(session: &DeviceSession, cid: u8, bytes: &[u8]) -> u8 {
     let same = |old: &PendingRequest| {
         old.bytes.len() == bytes.len()
@@ -118,16 +120,18 @@ fn link_adr(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
         .collect()
 }
 
-/// The channels of a fixed plan that the profile names, or all channels if it names none.
+/// Returns the channels that the profile enables in a fixed channel plan. If the profile lists no
+/// channels, returns all channels.
 fn wanted_channels(profile: &MacProfile, region: &Region) -> ChannelSet {
     let all = default_channels(region);
     let wanted = profile.channels.unwrap_or(all);
     all.iter().filter(|channel| wanted.contains(*channel)).collect()
 }
 
-/// Builds the commands that tell a device on a dynamic channel plan its extra channels. The
-/// commands are needed for an ABP device, which gets no join-accept with a list of channels. A
-/// device also needs these commands if its profile got new channels after the join.
+/// Builds the commands that configure extra channels on a device with a dynamic channel plan. An
+/// ABP device needs NewChannelReq commands because it never receives a join-accept with a channel
+/// list. An OTAA device needs NewChannelReq commands if channels were added to its profile after
+/// activation.
 fn new_channels(context: &Context<'_>) -> Vec<DownlinkMacCommand> {
     if context.region.is_fixed_plan() {
         return Vec::new();

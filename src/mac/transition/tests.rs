@@ -54,7 +54,8 @@ fn a_reset_raises_the_epoch_and_keeps_downlink_numbers() {
     s.n_f_cnt_down.next = 9;
     assert_eq!(accept(&mut s, true, 0, 1), accepted(2, 9, 1));
     assert_eq!((s.uplink.last, s.n_f_cnt_down.reported), (Some(0), 5), "chirp-036");
-    // Another node proposes the same frame, still under the session's old epoch.
+    // The device has reset its frame counter, so the cluster has started a new session. Another
+    // node now proposes the same frame, but its proposal refers to the old session.
     assert_eq!(accept(&mut s, true, 0, 1), UplinkReply::Duplicate { winner: NodeId(7) });
     assert_eq!(accept(&mut s, true, 1, 2), UplinkReply::Gone, "an old epoch is no session");
 }
@@ -144,7 +145,8 @@ fn an_item_too_large_for_the_data_rate_is_dropped_and_the_next_tried() {
     assert_eq!(seen.item, handed(2, &small));
     let only = plan(&s, &p, &[item(1, &large)], &ask(51), wall(0));
     assert!(only.item.is_none() && !only.f_pending && !only.decides_nothing(), "chirp-018");
-    // An item that fills a whole frame must wait while MAC answers need space (case chirp-048).
+    // MAC answers take priority, so a queued payload is postponed if it does not fit beside them.
+    // Source: case `chirp-048` in `tests/data/cases/network_server_cases.json`.
     let mut beside = ask(51);
     beside.answers_len = 3;
     let waits = plan(&s, &p, &[item(1, &exact)], &beside, wall(0));
@@ -224,8 +226,9 @@ fn the_next_uplink_settles_what_was_sent() {
     p.confirmed_timeout_s = 60;
     assert_eq!(fate(&s, &p, &sent, false, wall(59)), None);
     assert_eq!(fate(&s, &p, &sent, false, wall(60)), Some((ItemFate::Lost, 4)));
-    // The downlink with the counter value 5 was sent, but no gateway has reported it as sent. When
-    // the log accepted the next uplink, it granted the counter value 6.
+    // The node has sent a queue item with frame counter 5, but has not reported that counter to the
+    // cluster. The node's next proposal reports 6 as the first unused downlink counter. The cluster
+    // infers that the downlink used counter 5.
     accept(&mut s, false, 10, 1);
     let next = crate::AcceptUplink { cursor: Some(6), ..uplink(11, 2) };
     accept_uplink(&mut s, false, None, &next, wall(2), false);

@@ -1,5 +1,5 @@
-//! Compares and sets the uplink counter, so that the log accepts a frame once, even if several
-//! nodes propose it.
+//! Performs a compare-and-set on the uplink frame counter, so that the cluster accepts each frame
+//! only once, even if several nodes propose it.
 //!
 //! Source: LoRaWAN 1.0.4 §4.3.1.5.
 
@@ -13,14 +13,16 @@ use crate::{
     UplinkCounter, UplinkReply,
 };
 
-/// Maximum time for which a device repeats a confirmed frame. The node remembers the answer to a
-/// confirmed frame as long as the device can repeat the frame.
+/// Maximum time during which a device retransmits a confirmed frame. The node caches its response
+/// to a confirmed frame for as long as the device might retransmit that frame.
 pub(crate) const CONFIRMED_REPEATS: Duration = Duration::from_secs(600);
-/// A device sends an unconfirmed frame at most NbTrans times. Each transmission takes at most
-/// RECEIVE_DELAY1 plus this constant.
+/// A device sends an unconfirmed frame at most NbTrans times. A device retransmits an unconfirmed
+/// frame soon after its receive windows close. Each transmission takes at most RECEIVE_DELAY1 plus
+/// this duration. The server multiplies that sum by NbTrans to find how long retransmissions can
+/// continue.
 const UNCONFIRMED_REPEATS: Duration = Duration::from_secs(11);
 
-/// How a frame relates to the last frame of its session, judged by counter and digest.
+/// The result of checking an uplink's frame counter against the last accepted frame of the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FCntVerdict {
     /// The frame's counter is above the last accepted one.
@@ -29,27 +31,29 @@ pub enum FCntVerdict {
     Reset,
     /// The frame repeats the last accepted frame.
     Repeat,
-    /// The frame has the last accepted counter but different bytes, or the digest of the last frame
-    /// is unknown.
+    /// The frame reuses the last accepted frame counter, but its digest does not match the stored
+    /// digest. This verdict also applies if the session has no stored digest to compare with.
     Conflict,
     /// The frame's counter is below the last accepted one.
     TooLow {
         /// The last accepted frame counter.
         last: u32,
     },
-    /// The frame's counter is too far above the last accepted one for a device below LoRaWAN 1.0.4.
+    /// The frame counter has jumped too far ahead. LoRaWAN 1.0.4 and later do not limit how far the
+    /// frame counter can jump.
     GapTooLarge {
         /// The last accepted frame counter.
         last: u32,
     },
 }
 
-/// Compares a frame's counter and digest with the last accepted frame of the session.
+/// Checks whether a frame is new, by comparing its counter and content hash (`digest`) with those
+/// of the last accepted frame.
 ///
-/// * `skip_f_cnt_check`: whether the device is allowed to restart its frame counter. If a device is
-///   allowed to restart its counter, a counter at or below the last one is a reset. A frame that
-///   repeats the last one does not count as a counter reset. A device that is allowed to restart
-///   its counter can also raise it by any amount.
+/// * `skip_f_cnt_check`: whether the device is allowed to restart its frame counter. If the flag is
+///   set, a frame counter at or below the last accepted counter is treated as a counter reset. An
+///   exact repeat of the last accepted frame is not treated as a counter reset. Setting
+///   `skip_f_cnt_check` also lets the frame counter jump ahead by any amount.
 #[must_use]
 pub fn classify(
     session: &DeviceSession,
@@ -79,15 +83,18 @@ pub fn classify(
     }
 }
 
-/// Returns whether the last frame has arrived again so late that it cannot be a repeat. A frame
-/// that arrives too late for a repeat contains new data from a restarted device. An ABP device that
+/// Returns whether a frame that is identical to the last accepted frame has arrived too late to be
+/// a retransmission. A device retransmits a frame only for a limited time. If an identical frame
+/// arrives after that time, the server assumes that the device has restarted. An ABP device that
 /// does not store its counter can send the same bytes after each restart.
 ///
 /// * `skip_f_cnt_check`: whether the device is allowed to restart its frame counter. The function
-///   returns false for every OTAA device, and for devices that must not restart their counter.
-/// * `now`, `ticks`: the present time of the replicated state, as wall time and in leader ticks
-///   (microseconds). The function uses `ticks` to calculate the age of the last frame. If the
-///   session contains no ticks, the function uses the wall time.
+///   can return true only for an ABP device that has `skip_f_cnt_check` set. For all other devices,
+///   the function returns false.
+/// * `now`: the cluster's replicated wall-clock time. `ticks`: the cluster's replicated monotonic
+///   time in microseconds. The age of the last frame is normally measured on the monotonic clock.
+///   If the session has no monotonic timestamp for the last frame, the function falls back to
+///   wall-clock time.
 #[must_use]
 pub fn is_past_repeats(
     session: &DeviceSession,
@@ -113,13 +120,17 @@ pub fn is_past_repeats(
     skip_f_cnt_check && session.abp && Duration::from_micros(age_micros) >= repeats
 }
 
-/// Forgets the digest of the last frame if `uplink` has the same bytes but comes from a restarted
-/// device. If the digest of the last frame is missing, [`accept_uplink()`] treats an identical
-/// frame as a counter reset. Call this function only at feature level 3 or higher.
+/// After a restart, a device's first uplink can be byte-for-byte identical to its previous uplink.
+/// Such an uplink must not be mistaken for a duplicate. This function therefore erases the previous
+/// uplink's stored digest, so that the duplicate check finds no match. [`accept_uplink()`] then
+/// treats the repeated frame counter as a counter reset. Call this function only if the cluster's
+/// feature level is 3 or higher.
 ///
-/// * A late proposal has no effect. A late proposal about an earlier restart contains an older
-///   session epoch. A late proposal about the frame's first transmission has `starts_anew` set to
-///   false.
+/// * A delayed Raft proposal can repeat the last uplink too, but this function never mistakes it
+///   for a device restart. A device restart begins a new LoRaWAN session, and this function ignores
+///   proposals for earlier sessions. This function acts only if the proposing node has flagged the
+///   uplink as a device restart (`starts_anew`). The node sets that flag when the frame arrives
+///   from a gateway, so a later delay in Raft cannot set it.
 pub fn forget_last(
     session: &mut DeviceSession,
     skip_f_cnt_check: bool,
@@ -138,24 +149,30 @@ pub fn forget_last(
     }
 }
 
-/// Accepts a frame, or returns the reason why the frame is not accepted. An accepted frame changes
-/// the session's uplink counter, data rate, ADR bit and granted downlink counter values. A counter
-/// reset raises the session's epoch and keeps the downlink counters. The session keys stay the same
-/// after a counter reset. Two downlinks with the same keys and the same counter value would reveal
+/// Accepts a frame, or returns the reason why the frame is not accepted. Accepting a frame updates
+/// the session's uplink counter, data rate and ADR bit, and reserves downlink frame counters. If
+/// the device has reset its uplink counter, the function increments `session.epoch` but leaves the
+/// downlink counters unchanged. The downlink counters must keep counting up, because the session
+/// keys stay the same. Two downlinks with the same keys and the same frame counter would reveal
 /// both plaintexts.
 ///
-/// * `last_home`: the node whose proposal led to the device's last accepted frame. The reply to a
-///   duplicate frame contains `last_home` in the field `winner`.
-/// * `now`: the time of the replicated state.
-/// * `is_generous`: sets [`crate::Traffic::generous`]. Pass true only at feature level 7 or higher.
-/// * The reply grants downlink counter values to the proposing node. The reply contains no counter
-///   values if only other nodes received the last 8 uplinks, or the first one. The log then grants
-///   the counter values to the node that received the last uplink best.
-/// * `session`: the session with the epoch `uplink.session_epoch`. A counter reset raises the epoch
-///   of `session`.
-/// * If the frame is accepted, the caller must also apply its MAC answers and acknowledgements. The
-///   caller writes the uplink event under the epoch in the reply. At feature level 3 or higher, the
-///   caller also sets `session.uplink.ticks`.
+/// * `last_home`: the node that submitted the device's last accepted frame to the Raft log. This
+///   node is reported as the `winner` in `UplinkReply::Duplicate`.
+/// * `now`: the cluster's replicated wall-clock time.
+/// * `is_generous`: sets [`crate::Traffic::generous`]. Pass true only if the cluster's feature
+///   level is 7 or higher.
+/// * If the frame is accepted, the cluster normally reserves downlink frame counters for the
+///   proposing node and returns them. However, a node that does not seem to hear the device gets no
+///   frame counters. The cluster assumes that a node cannot hear a device if the node's gateways
+///   miss 8 uplinks in a row. From feature level 7 on, missing just the first uplink of a session
+///   is enough for a node to be passed over. The downlink frame counters are then reserved for
+///   whichever node received the latest uplink best.
+/// * `session`: the session that `uplink.session_epoch` identifies.
+/// * After a frame is accepted, the caller must process the MAC answers and the ACK bit in that
+///   frame. Accepting a frame can start a new session, so the caller must build the uplink event
+///   with the returned `session_epoch`. The caller must also record when the frame was accepted, by
+///   storing the cluster's monotonic time in `session.uplink.ticks`. This step applies only at
+///   feature level 3 or higher.
 pub fn accept_uplink(
     session: &mut DeviceSession,
     skip_f_cnt_check: bool,
@@ -198,13 +215,16 @@ pub fn accept_uplink(
     UplinkReply::Accepted { session_epoch: session.epoch, grant }
 }
 
-/// Records that a device can use all channels of a fixed channel plan again. The next downlink
-/// tells the device the channels of its profile. A counter reset, an ADRACKReq or an uplink on a
-/// disabled channel shows that the device has enabled all channels. Call this function only at
-/// feature level 3 or higher, and before [`super::apply_mac_answers()`].
+/// Checks an uplink for signs that the device has re-enabled all channels of a fixed channel plan.
+/// If this function finds such a sign, it marks all channels as enabled in the session. The
+/// session's channel mask then differs from the profile's, so the next downlink sends the profile's
+/// mask again. One sign is an uplink on a channel that should be disabled. The ADRACKReq bit in an
+/// uplink also suggests that the device has re-enabled all channels. A frame counter reset also
+/// implies that all channels are enabled, because the device has restarted. Call this function
+/// before [`super::apply_mac_answers()`], and only if the cluster's feature level is 3 or higher.
 ///
-/// Source: LoRaWAN 1.0.4 §4.3.1.1: a device that has received no downlink for a long time enables
-/// every channel.
+/// A device enables every channel if it has received no downlink for a long time. Source: LoRaWAN
+/// 1.0.4 §4.3.1.1.
 pub fn note_lost_channels(
     session: &mut DeviceSession,
     profile: &MacProfile,

@@ -1,6 +1,6 @@
-//! Applies changes to the queues of persistent sessions, and to retained messages. A queue entry
-//! points to a row of the event log or to a message of an MQTT client. All limits are in
-//! [`crate::limits`].
+//! Applies changes to the queues of persistent MQTT sessions and to retained messages. A queue
+//! entry refers either to a row in the event log or to a message that an MQTT client published. The
+//! limits on queues and retained messages are defined in [`crate::limits`].
 
 use std::sync::Arc;
 
@@ -22,7 +22,8 @@ use crate::{EventRow, MqttMessage, Refusal, Reply, State};
 const EVENT_QOS: u8 = 1;
 
 impl State {
-    /// Queues an event for each persistent session that subscribes to its topic and can see it.
+    /// Queues an event for each persistent session that subscribes to the event's topic and is
+    /// authorized to read that topic.
     pub(super) fn queue_event(&mut self, row: &EventRow, applied: &mut Applied) {
         if self.index.subscriptions.is_empty() && self.index.shares.is_empty() {
             return;
@@ -34,7 +35,8 @@ impl State {
         }
     }
 
-    /// Returns the sessions whose queues get an event or a message, each with its queue entry.
+    /// Determines which sessions should receive an event or a message. Returns the client ID and a
+    /// new queue entry for each session.
     fn receivers(
         &mut self,
         (topic, publisher): (&TopicName, &str),
@@ -55,8 +57,8 @@ impl State {
         receivers
     }
 
-    /// Makes the queue entry for an event or a message. `qos` and `retain` are the values with
-    /// which the message was published.
+    /// Creates the queue entry for an event or a message. The `qos` and `retain` arguments are the
+    /// values that the publisher set on the message.
     fn place(&self, pointer: Pointer, qos: u8, retain: bool, interest: Interest) -> Queued {
         let retain = retain && interest.retain_as_published;
         let is_marked = retain || !interest.identifiers.is_empty();
@@ -67,7 +69,8 @@ impl State {
         Queued { pointer, qos: qos.min(interest.qos), marks }
     }
 
-    /// Retains a client's message, queues it for persistent sessions, or does both.
+    /// Stores a published MQTT message as a retained message, queues it for persistent sessions, or
+    /// does both.
     pub(super) fn publish_message(
         &mut self,
         request: RequestId,
@@ -125,10 +128,11 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Drops the oldest client message from a session's queue. Events stay in the queue, because
-    /// they do not count towards the queue's limit in bytes.
+    /// Drops the oldest client-published message from a session's queue. This function is called to
+    /// bring a queue back under its byte limit. Application events are not dropped here, because
+    /// they do not count towards the queue's byte limit.
     ///
-    /// * Returns `false` if the queue contains no client message.
+    /// * Returns `false` if the queue contains no client-published message.
     fn drop_oldest_message(&mut self, client_id: &str) -> bool {
         let queue = self.client_session(client_id).map(|session| session.queue.iter());
         let is_message = |place: &Queued| matches!(place.pointer, Pointer::Message(_));
@@ -174,7 +178,7 @@ impl State {
         self.index.retained_bytes = self.index.retained_bytes.saturating_sub(freed);
     }
 
-    /// Removes the messages that the client has acknowledged from its queue.
+    /// Removes acknowledged messages from a client's session queue.
     pub(super) fn ack_messages(&mut self, client_id: &str, fence: u64, taken: &[u64]) -> Decision {
         self.owned_session(client_id, fence)?;
         let mut gone = Vec::new();
@@ -187,9 +191,10 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Adds an entry to a session's queue. If the queue is too long, the state drops its oldest
-    /// entries and counts them. The state also drops and counts the oldest entries if their event
-    /// rows are already deleted.
+    /// Adds an entry to a session's queue. If the queue exceeds its length limit, the oldest
+    /// entries are dropped and added to the session's `dropped` count. An entry is stale if its
+    /// event has been deleted from the event log. Stale entries at the front of the queue are
+    /// dropped and counted in the same way.
     pub(super) fn queue_for(&mut self, client_id: &str, place: Queued, applied: &mut Applied) {
         if !self.client_sessions.contains_key(client_id) {
             return;
@@ -225,7 +230,7 @@ impl State {
         }
     }
 
-    /// The number of entries that the queue of a session can have now.
+    /// Returns the current maximum length of a session's queue.
     fn queue_max(&self) -> usize {
         let is_short = self.core.feature_level < RETURN_LEVEL;
         if is_short || self.index.queue_bytes.entries() > QUEUED_MAX {
@@ -235,8 +240,9 @@ impl State {
         }
     }
 
-    /// Number of bytes with which a queue entry counts towards the limits on waiting messages. An
-    /// event counts as 0 bytes, because the event log has its own limits.
+    /// Returns the size of a queue entry in bytes, for the purpose of the queue size limits.
+    /// Application events do not count towards the queue size limits. The events are stored in the
+    /// event log, which has its own limits.
     pub(crate) fn weight_of(&self, pointer: Pointer) -> u64 {
         match pointer {
             Pointer::Event(_) => 0,
@@ -246,8 +252,8 @@ impl State {
         }
     }
 
-    /// Stops counting the bytes of a queue entry that was removed. Deletes the message if no other
-    /// queue entry points to it.
+    /// Subtracts the size of a removed queue entry from the session's byte count. If no other queue
+    /// entry refers to the same message, the stored message is deleted.
     pub(super) fn release(&mut self, client_id: &str, pointer: Pointer) {
         self.index.queue_bytes.take(client_id, self.weight_of(pointer));
         let Pointer::Message(number) = pointer else { return };

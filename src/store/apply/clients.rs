@@ -1,6 +1,7 @@
-//! Applies changes to persistent client sessions: their owner, their subscriptions and their end.
-//! The log decides which connection owns a client identifier: each new connection gets a higher
-//! fencing number. A connection with an older fencing number can no longer change the session.
+//! Applies changes to persistent MQTT sessions: ownership, subscriptions and expiry. The replicated
+//! state machine determines which connection owns a client identifier, by assigning each new
+//! connection a higher fencing token. A connection with an outdated fencing token can no longer
+//! change the session.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::limits::{
 };
 use crate::{MqttSubscription, Refusal, Reply, State, is_shared};
 
-/// A connection that asks for a persistent session.
+/// The parameters of a connection that requests a persistent session.
 pub(super) struct Opening<'a> {
     pub(super) client_id: &'a str,
     pub(super) account: &'a str,
@@ -107,7 +108,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Returns the session if `fence` is still the fencing number of its newest connection.
+    /// Returns the session, provided that `fence` is the fencing token of the session's newest
+    /// connection.
     pub(super) fn owned_session(
         &self,
         client_id: &str,
@@ -153,7 +155,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Records that the client has disconnected, and when its session will end.
+    /// Records that a client has disconnected, and sets the time at which its session expires.
     fn disconnect(&mut self, client_id: &str, applied: &mut Applied) {
         self.hand_on(client_id, false, applied);
         let now = self.core.ticks;
@@ -165,8 +167,8 @@ impl State {
         });
     }
 
-    /// Records that `node` has lost its connections to all MQTT clients. Ends the sessions whose
-    /// expiry interval is 0.
+    /// Marks all MQTT clients of `node` as disconnected. Sessions with an expiry interval of 0 end
+    /// immediately.
     pub(super) fn disconnect_clients_of(&mut self, node: NodeId, applied: &mut Applied) {
         let connected = self.client_sessions.values().filter(|one| one.node == Some(node));
         let connected = connected.map(|one| (one.client_id.clone(), one.expiry_s));
@@ -182,10 +184,13 @@ impl State {
         }
     }
 
-    /// Sets or removes the end of the sessions whose clients are connected to `node`.
+    /// Sets or clears the expiry time of each session whose client is connected to `node`.
     ///
-    /// The clients of a member that was given up may still be connected to it, and the member may
-    /// return. Their sessions therefore stay connected for at least [`CLEANED_HOLD_MICROS`].
+    /// After a long outage, the leader marks an unreachable node as `Cleaned`. The node might still
+    /// be serving its clients, and might come back. The cluster therefore continues to treat the
+    /// node's MQTT clients as connected. However, the clients' sessions expire if the node stays
+    /// away for another week (see [`CLEANED_HOLD_MICROS`]). A session lasts longer than that week
+    /// if its client requested a longer expiry interval.
     pub(super) fn limit_clients_of(&mut self, node: NodeId, is_given_up: bool) {
         let now = self.core.ticks;
         let connected = self.client_sessions.values().filter(|one| one.node == Some(node));
@@ -199,7 +204,8 @@ impl State {
         }
     }
 
-    /// Ends the sessions whose expiry interval has passed since the client disconnected.
+    /// Ends each session whose client has been disconnected for the session's entire expiry
+    /// interval.
     pub(super) fn end_expired_sessions(&mut self, applied: &mut Applied) {
         while let Some((_, client_id)) =
             self.index.session_ends.get_min().filter(|(end, _)| *end <= self.core.ticks).cloned()
@@ -208,7 +214,7 @@ impl State {
         }
     }
 
-    /// Ends every session of an account.
+    /// Ends every session that belongs to an MQTT account.
     pub(super) fn end_sessions_of(&mut self, account: &str, applied: &mut Applied) {
         let all = self.index.sessions_of_account.range((account.to_owned(), String::new())..);
         let his = all.take_while(|(of, _)| of == account).map(|(_, client_id)| client_id.clone());
@@ -248,7 +254,7 @@ impl State {
         self.client_sessions.insert(session.client_id.clone(), session);
     }
 
-    /// Changes a session in place, and updates the index of session ends.
+    /// Modifies a session in place, and updates the index that orders sessions by expiry time.
     pub(super) fn change_client(
         &mut self,
         client_id: &str,
@@ -270,7 +276,8 @@ impl State {
     }
 }
 
-/// Refuses a malformed filter. Below [`BROKER_LEVEL`], also refuses a shared subscription.
+/// Rejects a topic filter that is malformed or not yet supported. Shared subscriptions are rejected
+/// until the cluster has been upgraded to feature level [`BROKER_LEVEL`] or higher.
 fn check_filter(text: &str, level: u32) -> Result<(), Refusal> {
     match text.parse::<Subscription>() {
         Ok(Subscription { group: Some(_), .. }) if level < BROKER_LEVEL => {

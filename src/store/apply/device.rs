@@ -1,4 +1,4 @@
-//! Applies operators' changes to the registration, the root keys and the activation of devices.
+//! Applies an operator's changes to a device's registration, root keys and activation.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::model::{Device, DeviceKeys, ItemState, QueueItem};
 use crate::state::RetiredNumbers;
 use crate::{Event, Id, Put, Refusal, Reply, State};
 
-/// The first JoinNonce of a device. The first JoinNonce is not 0, because a device of LoRaWAN 1.0.4
-/// or 1.1 accepts only values above 0.
+/// The JoinNonce for a device's first join-accept. JoinNonces do not start at 0, because LoRaWAN
+/// 1.0.4 and 1.1 devices accept only values above 0.
 const FIRST_JOIN_NONCE: JoinNonce = JoinNonce(1);
 
 impl RetiredNumbers {
@@ -24,7 +24,7 @@ impl RetiredNumbers {
         Self { n_next: n.next, n_epoch: n.home_epoch, a_next: a.next, a_epoch: a.home_epoch }
     }
 
-    /// Combines the counters of `self` and `other`, and keeps the higher value in each field.
+    /// Returns the field-by-field maximum of the counters in `self` and `other`.
     fn max(self, other: Self) -> Self {
         Self {
             n_next: self.n_next.max(other.n_next),
@@ -34,8 +34,8 @@ impl RetiredNumbers {
         }
     }
 
-    /// Raises each downlink counter of a new session to the value in `self`, if that value is
-    /// higher.
+    /// Raises each of the session's downlink frame counters to at least the value in `self`. This
+    /// prevents counter reuse if the session has the same keys as an earlier one.
     fn raise(self, session: &mut DeviceSession) {
         let (n, a) = (&mut session.n_f_cnt_down, &mut session.a_f_cnt_down);
         transition::raise_next(n, self.n_next);
@@ -76,7 +76,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Checks the application and the profile of a device. A device must stay with its tenant.
+    /// Validates a device's application and device profile. An existing device cannot be moved to
+    /// another tenant.
     ///
     /// * Returns the tenant that owns the device.
     pub(super) fn check_registration(&self, value: &Device) -> Result<Id, Refusal> {
@@ -109,7 +110,7 @@ impl State {
 
     /// Checks that a tenant is allowed to own one more device.
     ///
-    /// * `others`: number of devices that the same import adds before this one.
+    /// * `others`: in a bulk import, the number of new devices that come before this device.
     pub(super) fn check_device_limit(&self, tenant: Id, others: u32) -> Result<(), Refusal> {
         let limit = self.tenants.get(&tenant).map_or(0, |tenant| tenant.max_device_count);
         let count = || self.tenant_device_count(tenant) + u64::from(others);
@@ -170,10 +171,11 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Activates a device by personalisation, or with an imported session. No downlink counter
-    /// value is used twice with the same keys, because one keystream would then encrypt two
-    /// payloads. The downlink counters therefore continue from their old values, even after the
-    /// device was deactivated or deleted.
+    /// Activates a device by personalisation (ABP), or with an imported session. A downlink frame
+    /// counter must never be reused with the same keys, because the same keystream would then
+    /// encrypt two payloads. The new session's downlink frame counters therefore start where the
+    /// previous session left off. The cluster remembers the counters even for a deactivated or
+    /// deleted device, because the device might be activated again with the same keys.
     pub(super) fn activate(
         &mut self,
         dev_eui: DevEui,
@@ -222,8 +224,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Writes an `ack` event with `acknowledged: false` for each confirmed queue item that the
-    /// device can no longer acknowledge.
+    /// Writes an `ack` event with `acknowledged: false` for each confirmed downlink that the device
+    /// can no longer acknowledge.
     fn write_lost(&mut self, dev_eui: DevEui, lost: Vec<Confirmation>, applied: &mut Applied) {
         let Some(device) = self.devices.get(&dev_eui).filter(|_| !lost.is_empty()).cloned() else {
             return;
@@ -237,17 +239,18 @@ impl State {
         }
     }
 
-    /// Records the downlink counters of an ending session, because an operator can use the same
-    /// keys again. An operator can reuse the keys of an ABP session, and of a session that was
-    /// imported or exported.
+    /// Saves the downlink frame counters of a session that is ending. If an operator later
+    /// activates the device with the same keys, the counters resume from the saved values. An
+    /// operator who has a copy of a session's keys can enter them again later. Such copies can
+    /// exist for ABP sessions, imported sessions and exported sessions.
     pub(super) fn retire_sessions(&mut self, dev_eui: DevEui) {
         let Some(device) = self.devices.get(&dev_eui) else { return };
         let Some(session) = device.session.as_ref() else { return };
         let key = (dev_eui, session.dev_addr);
         let numbers = RetiredNumbers::of(session);
-        // An earlier session may have used the same address and reached higher counters. Keep the
-        // higher counters. A join can assign an old address again, and then starts the downlink
-        // counters at 0.
+        // A device that rejoins over the air might get the same DevAddr as before, with downlink
+        // frame counters that start at 0 again. Keep the higher counters. An operator might later
+        // reactivate the earlier session's keys, and those keys must not reuse a counter.
         let before = self.retired.get(&key).copied().unwrap_or(numbers);
         self.retired.insert(key, numbers.max(before));
         while self.retired.len() > RETIRED_MAX {
@@ -261,9 +264,9 @@ impl State {
         self.device(dev_eui).ok_or_else(|| Refusal::NotFound(format!("device {dev_eui}")))
     }
 
-    /// Changes a device in place, and updates the index.
+    /// Modifies a device in place, and updates the device index.
     ///
-    /// * Returns what `change` returns, or `None` if the device does not exist.
+    /// * Returns the result of the `change` closure, or `None` if the device does not exist.
     pub(crate) fn change_device<R>(
         &mut self,
         dev_eui: DevEui,
@@ -320,8 +323,8 @@ impl State {
     }
 }
 
-/// Combines two versions of a device: the registered settings of `value`, and the keys, sessions,
-/// queue and history of `old`.
+/// Applies new registration settings to an existing device. Only the settings are copied from the
+/// `value` argument. The device keeps its keys, sessions, downlink queue, status and history.
 fn keep_life(value: &Device, old: Device) -> Device {
     Device {
         application_id: value.application_id,
@@ -337,7 +340,8 @@ fn keep_life(value: &Device, old: Device) -> Device {
     }
 }
 
-/// Returns the registered settings of `value`, without keys, sessions, queue and history.
+/// Returns a copy of the given device without its keys, sessions, downlink queue, status and
+/// history.
 fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
     Device {
         keys: None,
@@ -356,13 +360,17 @@ fn blank(value: &Device, last_epoch: SessionEpoch) -> Device {
     }
 }
 
-/// At the end of a session, removes the queue items that can no longer be sent or acknowledged.
-/// Unconfirmed items that are already assigned to a downlink are removed, because a gateway may
-/// have sent them. Confirmed items that are already assigned to a downlink are removed and reported
-/// as lost. An item that the application has encrypted for the ended session is removed too.
+/// When a device session ends, this function removes the downlink queue items that can no longer be
+/// sent or acknowledged. An unconfirmed downlink is removed from the queue if a node has already
+/// been told to send it. A gateway might already have transmitted that downlink, and an unconfirmed
+/// downlink must never be sent twice. A confirmed downlink that is still in flight when the session
+/// ends is removed and reported as lost. The device cannot acknowledge the downlink after the
+/// session has ended. Downlinks that the application encrypted itself are removed too, because they
+/// were encrypted with the key of the session that is ending.
 ///
-/// * `flush`: whether to also remove the items that are not yet assigned to a downlink.
-/// * Returns the confirmed items that are lost.
+/// * `flush`: whether to also remove the downlinks that are still waiting in the queue.
+/// * Returns a "lost" report for each confirmed downlink that was in flight and had not been
+///   acknowledged.
 pub(super) fn end_flights(device: &mut Device, flush: bool) -> Vec<Confirmation> {
     let mut lost = Vec::new();
     for item in device.queue.iter().filter(|item| item.confirmed) {

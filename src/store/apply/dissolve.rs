@@ -1,7 +1,9 @@
-//! Ends an empty cluster whose members have found another cluster by discovery.
+//! Dissolves a cluster that holds no user data, so that its nodes can join another cluster that
+//! they have discovered.
 //!
-//! The log decides the end, so that no acknowledged change is lost. A change before the end makes
-//! the log refuse the end. After the end, the log refuses every change.
+//! Dissolving a cluster cannot lose an acknowledged write, because the `Dissolve` command goes
+//! through the same Raft log as every write. If a write is applied first, the cluster is no longer
+//! empty and refuses to dissolve. If `Dissolve` is applied first, all later writes are rejected.
 
 use super::Decision;
 use crate::levels::lacking;
@@ -9,7 +11,9 @@ use crate::limits::DISSOLVE_LEVEL;
 use crate::{Command, Refusal, Reply, State};
 
 impl State {
-    /// Whether the cluster has nothing but its members and what its founding has made.
+    /// Returns `true` if no user has stored or changed any data in the cluster. An unused cluster
+    /// contains only its member list, the initial admin user and the initial tenant. If the initial
+    /// admin user or the initial tenant has been edited, the result is `false`.
     pub fn is_unused(&self) -> bool {
         let is_as_founded = self.users.len() == 1
             && self.tenants.len() == 1
@@ -33,8 +37,8 @@ impl State {
         is_as_founded && sizes == [0; 11] && !is_restored && self.core.settings.is_none()
     }
 
-    /// If this cluster has ended, returns the address of a node of the cluster that its members
-    /// join.
+    /// Returns the address of the cluster that this cluster is merging into. Returns `None` unless
+    /// a `Dissolve` command has been applied.
     pub fn dissolved_into(&self) -> Option<&str> {
         self.core.dissolved_into.as_deref()
     }
@@ -43,7 +47,11 @@ impl State {
         if self.core.feature_level < DISSOLVE_LEVEL {
             return Err(lacking(DISSOLVE_LEVEL));
         }
-        // If this cluster has grown, the other cluster may have decided to join this one.
+        // Reject the command if the member count has changed. When two clusters without user data
+        // discover each other, the smaller one dissolves and its nodes join the larger one. If this
+        // cluster has gained members since the command was proposed, it might now be larger than
+        // the cluster that it wants to join. Both clusters might then dissolve, and their nodes
+        // would have no cluster left to join.
         if !self.is_unused() || u32::try_from(self.live_members().count()) != Ok(members) {
             return Err(Refusal::InUse("the cluster has changed meanwhile".into()));
         }
@@ -51,7 +59,9 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Refuses a command after the end of the cluster. A member may still start.
+    /// Rejects every command except `Boot` after the cluster has applied `Dissolve`. A node might
+    /// restart after `Dissolve` has been applied, but before the node has joined the new cluster.
+    /// The node cannot finish restarting unless its `Boot` command is accepted.
     pub(super) fn check_not_dissolved(&self, command: &Command) -> Result<(), Refusal> {
         if self.dissolved_into().is_none() || matches!(command, Command::Boot { .. }) {
             return Ok(());

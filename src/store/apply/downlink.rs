@@ -1,9 +1,11 @@
-//! Chooses the content of a downlink, and records whether a gateway has sent it.
+//! Applies the Raft commands for downlinks: `PlanDownlink` and `RecordTxAck`. `PlanDownlink`
+//! chooses a downlink's content, and `RecordTxAck` records the gateway's TX_ACK.
 //!
-//! The log assigns a queue item to a downlink only once (invariant S8). A confirmed item stays in
-//! the queue until a later uplink shows whether the device has received it. The queue also stores
-//! the downlink counter value of each confirmed item. An unconfirmed item stays in the queue until
-//! the TX_ACK of its downlink, or until the next uplink.
+//! The replicated state machine assigns each queue item to at most one downlink (invariant S8). An
+//! item that is sent as a confirmed downlink stays in the device's queue until a later uplink
+//! reveals whether the device received it. The queue stores the frame counter of each confirmed
+//! downlink that awaits an acknowledgement. An unconfirmed downlink stays in the device's queue
+//! until the gateway's TX_ACK or the device's next uplink arrives, whichever comes first.
 
 use lorawan::TxStatus;
 use mac::transition::{self, DiscardReason, Plan};
@@ -16,7 +18,7 @@ use super::{Applied, Change};
 use crate::model::{Device, ItemState, QueueItem, Tags};
 use crate::{Event, Id, LogCode, LogLevel, Reply, State, TxAckEvent};
 
-/// Converts a queue item to the type that the functions of the crate `mac` take.
+/// Converts a queue item to the type that the `mac` crate expects.
 pub(super) fn item_view(item: &QueueItem) -> transition::QueueItem<'_> {
     let state = match item.state {
         ItemState::Queued => transition::ItemState::Queued,
@@ -37,17 +39,20 @@ pub(super) fn item_view(item: &QueueItem) -> transition::QueueItem<'_> {
 }
 
 impl Device {
-    /// Converts the device's queue to the type that the functions of the crate `mac` take.
+    /// Converts the device's queue to the type that the `mac` crate expects.
     pub fn queue_view(&self) -> Vec<transition::QueueItem<'_>> {
         self.queue.iter().map(item_view).collect()
     }
 }
 
-/// The changes to a device and its queue after a gateway's report about a downlink.
+/// Describes how a gateway's TX_ACK changed a device and its downlink queue.
 struct Outcome {
-    /// Whether this is the first report that a gateway has sent the downlink.
+    /// Whether the gateway transmitted the downlink. A repeated report about the same downlink
+    /// leaves this field `false`.
     sent: bool,
-    /// The queue item that was removed without a successful TX_ACK.
+    /// The queued downlink that failed, if any. A downlink fails if the gateway rejects it. An
+    /// unconfirmed downlink also fails if the gateway sends no TX_ACK. A failed downlink is removed
+    /// from the queue.
     failed: Option<QueueItem>,
     queue_changed: bool,
 }
@@ -180,7 +185,9 @@ fn write_failed(rows: &mut Rows<'_>, record: &RecordTxAck, item: &QueueItem) {
     }
 }
 
-/// Marks the queue item that the downlink plan uses, and removes the items that the plan discards.
+/// Updates a device's queue after a downlink has been planned. If the downlink carries a queue
+/// item, that item is marked as in flight. This function also removes the items listed in
+/// `plan.discarded` from the queue.
 fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, number: Option<u32>, now: clock::WallTime) {
     queue.retain(|item| plan.discarded.iter().all(|(id, _)| *id != item.id.0));
     let Some(handed) = &plan.item else { return };
@@ -195,10 +202,11 @@ fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, number: Option<u32>, now: clock
     }
 }
 
-/// Applies a gateway's report about a downlink to the device. If the gateway refused the downlink,
-/// its item is removed from the queue. The server does not try to send a refused item again. If the
-/// gateway has not answered, a confirmed item stays in the queue, because the device may have
-/// received it.
+/// Updates a device's session and queue according to the gateway's TX_ACK report for a downlink. If
+/// the gateway rejected a downlink that carried a queue item, the item is dropped from the queue.
+/// The server does not retry a queue item that the gateway rejected. A confirmed downlink stays in
+/// the queue if no TX_ACK arrives. The gateway might have transmitted the downlink anyway, so the
+/// device could still acknowledge it.
 fn settle(device: &mut Device, record: &RecordTxAck) -> Outcome {
     let mut outcome = Outcome { sent: false, failed: None, queue_changed: false };
     if let Some(session) = &mut device.session {
@@ -236,7 +244,7 @@ fn settle(device: &mut Device, record: &RecordTxAck) -> Outcome {
     outcome
 }
 
-/// The name of the status in ChirpStack's `TxAckStatus` (`api/proto/gw/gw.proto`).
+/// Returns the name of the status in ChirpStack's `TxAckStatus` enum (`api/proto/gw/gw.proto`).
 const fn status_name(status: TxStatus) -> &'static str {
     match status {
         TxStatus::Ok => "OK",

@@ -1,5 +1,5 @@
-//! Applies entries about the cluster itself: its founding, the starts of nodes, and the feature
-//! level.
+//! Applies three kinds of log entry: the creation of the cluster, a node's boot, and an increase in
+//! the feature level. Raising the feature level enables new features.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::model::{Tenant, User};
 use crate::state::Cluster;
 use crate::{Id, Member, Nameplate, Refusal, Reply, State};
 
-/// The identity of a new cluster and its first node.
+/// The parameters for creating a new cluster.
 pub(super) struct Founding<'a> {
     pub(super) cluster_id: Id,
     pub(super) cluster_name: &'a str,
@@ -54,9 +54,10 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Records a start of a node. Withdraws the node's downlink counter values, because a restored
-    /// disk might not show which of them are used. Marks the node's persistent MQTT sessions as
-    /// disconnected.
+    /// Records that a node has booted. Booting invalidates the downlink frame counters that were
+    /// reserved for the node. The node might have forgotten which counters it used, for example if
+    /// its disk was restored from an older copy. The persistent MQTT sessions that were connected
+    /// to the node are marked as disconnected.
     pub(super) fn boot(
         &mut self,
         node: NodeId,
@@ -89,7 +90,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Withdraws the downlink counter values that the log has granted to a node.
+    /// Revokes every reservation of downlink frame counters that `node` holds.
     pub(super) fn withdraw_grants(&mut self, node: NodeId) {
         let holds = |session: &mac::DeviceSession| {
             let held = [session.n_f_cnt_down.grant, session.a_f_cnt_down.grant];

@@ -1,7 +1,7 @@
-//! Imports many devices at once: all of them or none.
+//! Imports many devices atomically: either all devices are imported or none.
 //!
-//! All devices of the import are checked before the state changes. The import has the same effect
-//! as single commands for each device's registration, keys, activation and downlinks.
+//! Every device is validated before anything is modified. An import is equivalent to a series of
+//! separate commands that register each device, set its keys, activate it and queue its downlinks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,23 +14,24 @@ use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX};
 use crate::model::{Device, ItemState, QueueItem};
 use crate::{Command, Id, Put, Refusal, Reply, State};
 
-/// The feature level from which [`Command::ImportDevices`] can be used.
+/// A cluster must be upgraded to at least this feature level before it accepts
+/// [`Command::ImportDevices`].
 pub const IMPORT_LEVEL: u32 = 3;
 
-/// One device of [`Command::ImportDevices`].
+/// One device in a [`Command::ImportDevices`] command.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct ImportedDevice {
     /// The registration, as for [`Command::PutDevice`].
     #[n(0)]
     pub put: Put<Device>,
-    /// The new root keys. `None` keeps the device's present keys.
+    /// The new root keys. `None` keeps the device's current keys.
     #[n(1)]
     pub keys: Option<ImportedKeys>,
-    /// The new session of the device. `None` keeps the device's present session.
+    /// The new session of the device. `None` keeps the device's current session.
     #[n(2)]
     pub session: Option<Box<DeviceSession>>,
-    /// New downlinks that replace the waiting ones in the device's queue. If this list is empty,
-    /// the device's queue stays as it is.
+    /// New downlinks, which replace any downlinks that are waiting in the device's queue. If this
+    /// list is empty, the device's queue stays as it is.
     #[n(3)]
     pub queue: Vec<QueueItem>,
 }
@@ -47,8 +48,9 @@ pub struct ImportedKeys {
 }
 
 impl ImportedDevice {
-    /// Replaces this import by separate commands, for a log whose feature level is below
-    /// [`IMPORT_LEVEL`].
+    /// Returns the individual commands that have the same effect as importing this device.
+    /// Individual commands are needed when the cluster is too old for bulk imports (feature level
+    /// below [`IMPORT_LEVEL`]).
     ///
     /// * `flush`: whether to empty the device's queue before its new downlinks are queued.
     pub fn commands(self, flush: bool) -> Vec<Command> {
@@ -66,7 +68,7 @@ impl ImportedDevice {
         commands
     }
 
-    /// Whether the import keeps this item of the device's old queue.
+    /// Returns whether a downlink that is already in the device's queue survives the import.
     fn leaves(&self, item: &QueueItem) -> bool {
         let waits = item.state == ItemState::Queued;
         !waits && self.session.is_none()
@@ -99,7 +101,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Checks all devices of an import. The tenants' device limits apply to the import as a whole.
+    /// Validates all devices in an import. The tenants' device limits apply to the import as a
+    /// whole.
     fn check_import(&self, devices: &[ImportedDevice]) -> Result<(), Refusal> {
         if self.core.feature_level < IMPORT_LEVEL {
             return Err(crate::levels::lacking(IMPORT_LEVEL));

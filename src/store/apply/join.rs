@@ -1,6 +1,7 @@
-//! Accepts join-requests. The log refuses a join if its DevNonce or its JoinNonce was already used.
-//! Each DevNonce of a device creates at most one session (invariant S4). A JoinNonce is used in
-//! only one join-accept (invariant S5).
+//! Applies the command that accepts a device's join-request. The replicated state machine rejects
+//! the command if the DevNonce or the JoinNonce has already been used. Each DevNonce of a device
+//! creates at most one session (invariant S4). A JoinNonce is used in only one join-accept
+//! (invariant S5).
 
 use clock::WallTime;
 use lorawan::{DevEui, DevNonce, JoinEui, JoinNonce};
@@ -12,7 +13,7 @@ use super::{Applied, Change};
 use crate::model::{Device, DeviceProfile, EndedSession, ItemState};
 use crate::{Event, Reply, State};
 
-/// The highest JoinNonce, which has 24 bits. After a device has used the highest JoinNonce, it can
+/// The highest value of the 24-bit JoinNonce. After a device has used the highest JoinNonce, it can
 /// no longer join.
 const JOIN_NONCE_MAX: u32 = 0xFF_FFFF;
 
@@ -42,9 +43,10 @@ impl State {
             if matches!(reply, Reply::Join(JoinReply::Accepted { .. })) {
                 device.remember_ended(unused, moment);
                 device.last_join_eui = is_new.then_some(join.join_eui);
-                // The device's downlink queue is emptied at the join, and not at the first uplink
-                // after it. Applications queue downlinks for the new session as soon as they get
-                // the join event, and these downlinks must stay.
+                // Flush the device's downlink queue now, rather than at the first uplink of the new
+                // session. Applications can queue new downlinks as soon as they receive the join
+                // event. If the queue were flushed only at the first uplink after the join, newly
+                // queued downlinks would be lost too.
                 let before = device.queue.len();
                 device.queue.retain(|item| !flushes || item.state != ItemState::Queued);
                 queue_changed = device.queue.len() != before;
@@ -69,7 +71,8 @@ impl State {
     }
 }
 
-/// Applies a join-request to its device. If the request is not accepted, nothing changes.
+/// Validates a join-request and, if it is valid, creates a pending session for the device. A
+/// rejected join-request leaves the device unchanged.
 fn accept(
     device: &mut Device,
     profile: &DeviceProfile,
@@ -109,8 +112,8 @@ fn accept(
 }
 
 impl State {
-    /// Whether the log would refuse a join-request with this DevNonce. Source: LoRaWAN 1.0.4
-    /// §6.2.5.
+    /// Returns whether this DevNonce counts as already used, so that a join-request containing it
+    /// would be rejected. Source: LoRaWAN 1.0.4 §6.2.5.
     pub fn is_nonce_used(&self, dev_eui: DevEui, join_eui: JoinEui, nonce: DevNonce) -> bool {
         let Some(device) = self.device(dev_eui) else { return false };
         let Some(profile) = self.device_profile(device.device_profile_id) else { return false };

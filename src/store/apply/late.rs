@@ -1,8 +1,9 @@
-//! Accepts the frames that a node has kept while the log could not decide about them.
+//! Accepts late uplinks. A late uplink is one that a node buffered on disk while the cluster was
+//! unable to commit it.
 //!
-//! A late frame is accepted under the same rule as any other: once. If the log has accepted newer
-//! frames of the device since, the late frame only writes its event. It then changes neither the
-//! device's MAC state nor its downlink counters.
+//! Like any other uplink, a late uplink is accepted at most once. A late uplink might be committed
+//! after newer uplinks from the same device. An out-of-order uplink produces an event, but changes
+//! neither the device's MAC state nor its downlink frame counters.
 
 use mac::{AcceptUplink, NodeId, UplinkReply};
 use sabotage::Bug;
@@ -14,14 +15,25 @@ use crate::model::{Device, Moment};
 use crate::{Member, MemberStatus, Refusal, Reply};
 
 impl State {
-    /// The position of the log for decisions about frames; `None` below [`LATE_LEVEL`].
+    /// Returns two Raft log indexes that determine how long the cluster waits for a missing uplink.
+    /// A missing uplink leaves a gap in the device's frame counters. `index` identifies the log
+    /// entry being applied. Each new gap in the frame counters records this index. Each member
+    /// reports its position in the log when it has no uplinks buffered, and `settled` is the lowest
+    /// of these positions. The cluster stops waiting for a missing uplink when every member's
+    /// reported position has reached the log entry that created the gap. By then, no member can
+    /// still be buffering the missing uplink. Returns `None` below feature level [`LATE_LEVEL`],
+    /// because lower levels do not track missing uplinks.
     pub(super) fn moment(&self) -> Option<Moment> {
         let has_gaps = self.core.feature_level >= LATE_LEVEL;
         has_gaps.then(|| Moment { index: self.core.applied, settled: self.settled() })
     }
 
-    /// Index of the last log entry up to which no member has a waiting frame. A member that was
-    /// given up or removed may return with its frames, which count for a week.
+    /// Each member notifies the cluster when it has no uncommitted uplinks left. The member's
+    /// report includes the index of the last log entry that it has applied. This function takes the
+    /// last log index that each member reported, and returns the minimum. A member can be removed,
+    /// or be marked as `Cleaned` after a long absence. Such a member might still come back and
+    /// deliver the uplinks that it buffered. The cluster waits a week for those uplinks, so this
+    /// function keeps using the absent member's last report for a week.
     fn settled(&self) -> u64 {
         let counts = |member: &Member| match member.cleaned_at {
             Some(at) => self.core.ticks.saturating_sub(at) <= CLEANED_HOLD_MICROS,
@@ -38,14 +50,18 @@ impl State {
         let Some(member) = self.members.get(&node).filter(|member| member.is_live()) else {
             return Err(Refusal::NotFound(format!("member {}", node.0)));
         };
-        // The member cannot have applied more than the log contains.
+        // Clamp the reported index, because a member cannot have applied more entries than the Raft
+        // log contains.
         let index = index.min(self.core.applied);
         let settled = member.settled.max(Some(index));
         self.members.insert(node, Member { settled, ..member.clone() });
         Ok(Reply::Done)
     }
 
-    /// When a member with this status was given up or removed, in leader ticks.
+    /// Returns the time at which the cluster gave up on the member, either by removing it or by
+    /// setting its status to `Cleaned`. A member becomes `Cleaned` after a long absence. Call this
+    /// method when a member's status changes, and pass the new status as `status`. Store the result
+    /// in the member's `cleaned_at` field. The time is measured on the cluster's monotonic clock.
     pub(super) fn cleaned_at(&self, member: &Member, status: MemberStatus) -> Option<u64> {
         let now = member.cleaned_at.unwrap_or(self.core.ticks);
         let level = self.core.feature_level;
@@ -55,10 +71,12 @@ impl State {
     }
 }
 
-/// Finds the session that a late frame belongs to after the device has restarted its counter.
+/// Handles a buffered uplink from an ABP device that has reset its frame counter. The cluster might
+/// have started a new session for the device while the uplink was buffered. In that case, the
+/// buffered uplink is labelled with a session that has ended.
 ///
-/// * Returns the frame under the epoch of the current session. Returns `None` if the frame belongs
-///   to the session that it names.
+/// * Returns a copy of the uplink, relabelled with the device's current session. Returns `None` if
+///   the uplink can be processed unchanged.
 pub(super) fn after_reset(device: &Device, uplink: &AcceptUplink) -> Option<AcceptUplink> {
     let session = device.session.as_ref().filter(|session| session.abp)?;
     let ended = device.ended_sessions.as_ref()?;
@@ -68,9 +86,11 @@ pub(super) fn after_reset(device: &Device, uplink: &AcceptUplink) -> Option<Acce
     continues.then(|| AcceptUplink { session_epoch, starts_anew: false, ..uplink.clone() })
 }
 
-/// Decides about a late frame that is not the newest one of its device.
+/// Processes a buffered uplink that is older than the device's last accepted uplink. The older
+/// uplink is accepted only if its frame counter was skipped earlier.
 ///
-/// * Returns `None` if the frame must be decided like any other, because it is the newest one.
+/// * Returns `None` if the uplink is not out of order after all, for example if it is the device's
+///   newest uplink. The caller must then process the uplink in the normal way.
 pub(super) fn accept_behind(
     device: &mut Device,
     uplink: &AcceptUplink,

@@ -1,10 +1,13 @@
-//! Applies the admission of members, changes of their status, and the tombstones of removed
-//! members.
+//! Applies changes to the cluster's membership. This module admits new members and updates the
+//! status of existing members. The cluster keeps a tombstone record for each removed member.
 //!
-//! No two members ever have the same raft id. A new member's raft id is 1,000 plus the log index of
-//! its admission. The new raft id differs from the ids of all founders and earlier members. A node
-//! with an empty log always gets a new raft id, even if it was a member before. With its old raft
-//! id, the node could use an old cluster configuration to elect itself leader.
+//! No two members ever have the same Raft ID. A new member's Raft ID is 1,000 plus the index of the
+//! log entry that admitted the member. New IDs are unique because log indexes never repeat. The
+//! offset of 1,000 keeps new IDs above the IDs of the founding members. A node with an empty Raft
+//! log is always assigned a new Raft ID, even if the node was a member before. Reusing the old Raft
+//! ID would be unsafe. The empty node has to replay the Raft log from the beginning. If the node
+//! kept its old Raft ID, it would find itself listed as a voter in old log entries. Relying on that
+//! outdated voter list, the node could elect itself leader.
 
 use mac::NodeId;
 
@@ -12,9 +15,10 @@ use super::{Applied, Change, Decision};
 use crate::limits::{MEMBERS_MAX, RETURN_LEVEL, REVOKED_MAX};
 use crate::{ClusterSettings, Member, MemberStatus, Nameplate, Refusal, Reply, State};
 
-/// The raft id of a new member is this number plus the log index of the admission.
+/// The offset for the Raft IDs of new members. A member that is admitted by log entry `n` is
+/// assigned the ID `ADMITTED_ABOVE + n`.
 pub(super) const ADMITTED_ABOVE: u64 = 1_000;
-/// The feature level from which the log admits members.
+/// The minimum feature level at which the cluster can admit new members.
 const MEMBERS_LEVEL: u32 = 2;
 
 impl State {
@@ -47,12 +51,13 @@ impl State {
             )));
         }
         let id = NodeId(ADMITTED_ABOVE + self.core.applied);
-        // A log entry can admit only one node: the raft id is computed from the entry's index, so
-        // two nodes would get the same id. The log refuses a second admission in one log entry.
+        // A log entry can contain several proposals, but it can admit only one node. Raft IDs are
+        // derived from the entry's log index, so admitting two nodes in one entry would give both
+        // the same ID.
         if self.members.contains_key(&id) {
             return Err(Refusal::InUse("another node is being admitted: try again".into()));
         }
-        // Cancel an incomplete earlier admission of the same node.
+        // Cancel any earlier, unfinished admission of the same node.
         let unfinished: Vec<NodeId> = self
             .live_members()
             .filter(|(id, member)| {
@@ -65,7 +70,10 @@ impl State {
         for id in unfinished {
             self.put_status(id, MemberStatus::Leaving, applied);
         }
-        // The new member can have frames of the member that it replaces.
+        // A node that rejoins under a new Raft ID might still have uplinks that it buffered under
+        // its old ID. The cluster must still accept those uplinks when they arrive. The `settled`
+        // field records the log index at which the node last reported an empty uplink buffer. The
+        // new member record therefore inherits this field from the old record.
         let replaced = gone.and_then(|id| self.member(id)).map(|old| old.settled);
         let settled = self.moment().and_then(|now| replaced.unwrap_or(Some(now.index)));
         let member = Member {
@@ -93,8 +101,8 @@ impl State {
         let Some(member) = self.members.get(&node).filter(|member| member.is_live()) else {
             return Err(Refusal::NotFound(format!("member {}", node.0)));
         };
-        // A member that is leaving keeps this status, even if the leader receives messages from it
-        // again.
+        // A member in the `Leaving` status cannot become active again, even if the leader starts
+        // receiving messages from it again.
         let leaving = member.status == MemberStatus::Leaving;
         if leaving && status != MemberStatus::Revoked {
             return Err(Refusal::Invalid(format!("member {} is leaving", node.0)));

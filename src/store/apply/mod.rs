@@ -1,10 +1,16 @@
-//! Applies log entries to the state, and returns answers, event rows and a list of changes.
+//! Applies Raft log entries to the replicated state, and returns the replies, the new event log
+//! rows and a list of changes.
 //!
-//! Applying a log entry needs no clock, random numbers or keys: the entry already contains the
-//! leader's time and the proposer's random values. A refused proposal leaves the state unchanged.
+//! Applying a log entry requires no clock, random numbers or encryption keys. If a command needs
+//! the current time or random values, they are part of the log entry. The leader adds the
+//! timestamp, and the proposing node generates the random values. A rejected proposal leaves the
+//! state unchanged.
 //!
-//! The texts of refusals and of `log` events are part of the replicated state. Nodes that write
-//! different texts would have different states, so a changed text needs a new feature level.
+//! Two kinds of text become part of the replicated state: the error message of a rejected proposal,
+//! and the description in a `log` event. Every node must therefore produce exactly the same
+//! wording. Nodes that store differently worded messages would have different state, so any
+//! rewording requires a new feature level. A log entry raises the feature level, so all nodes
+//! switch to the reworded message at the same point in the log.
 
 mod client_queue;
 mod clients;
@@ -40,43 +46,46 @@ use sabotage::Bug;
 use crate::limits::{ELAPSED_MICROS_MAX, ELAPSED_MICROS_MAX_LEVEL_2, FEATURE_LEVEL};
 use crate::{Command, Entry, EventRow, MqttMessage, Proposal, Refusal, Reply, State};
 
-/// The results of applying an entry.
+/// The results of applying a Raft log entry.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Applied {
-    /// The answers, one for each proposal, in order.
+    /// One reply for each proposal in the log entry, in the same order as the proposals.
     pub replies: Vec<(RequestId, Reply)>,
-    /// New rows of the event log. The node must store the rows and the entry's index atomically.
+    /// New rows for the event log. The node must store the new event rows and the index of the
+    /// applied log entry atomically.
     pub rows: Vec<EventRow>,
-    /// Event rows with sequence numbers below this one can be deleted.
+    /// Event log rows with a sequence number below this value can be deleted.
     pub drop_below: Option<u64>,
-    /// Changes that might require a reaction of the node, in the order in which they happened.
+    /// A chronological list of the state changes that the node might need to react to.
     pub changes: Vec<Change>,
-    /// The messages that this log entry has retained, in order, each with the request identifier of
-    /// its proposal. A message with an empty payload has cleared the topic's retained message. The
-    /// list also contains published wills. Every node delivers these messages to its own clients.
+    /// The retained MQTT messages that this log entry stored. They are listed in the order in which
+    /// they were stored. Each message is paired with the request ID of its proposal. A message with
+    /// an empty payload means that the topic's retained message was cleared. This list also
+    /// contains every will message that was published, whether or not the will is retained. Every
+    /// node delivers the messages in this list to its own MQTT clients.
     pub retained: Vec<(RequestId, Arc<MqttMessage>)>,
 }
 
-/// A change that might require a reaction of the node.
+/// A state change that the node might need to react to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// The device's registration, keys or sessions changed, or the device was deleted. No part of
-    /// the node reacts to this change, because the node decrypts a device's keys for each frame and
-    /// keeps no copy of them.
+    /// The device's registration, keys or sessions changed, or the device was deleted. The node
+    /// does not need to react to this change, because it decrypts a device's keys for each frame
+    /// and never caches them.
     Device(DevEui),
     /// The device's downlink queue has changed.
     DeviceQueue(DevEui),
-    /// An MQTT account was changed or deleted. The node must check again whether the account's
-    /// connections are still allowed.
+    /// An MQTT account was changed or deleted. The node must recheck whether the account's
+    /// connections are still authorized.
     MqttAccount(String),
-    /// Another connection has taken over the client's persistent session. The node must close the
-    /// old connection, which has the fencing number `fence`.
+    /// A new connection has taken over the client's persistent session. The node that holds the old
+    /// connection must close it.
     ClientTaken {
         /// Client identifier.
         client_id: String,
-        /// The node with the old connection.
+        /// The node that holds the old connection.
         node: NodeId,
-        /// The fencing number of the old connection.
+        /// The old connection's fencing token.
         fence: u64,
     },
     /// A client has connected and now owns the persistent session.
@@ -92,28 +101,33 @@ pub enum Change {
     ClientEnded {
         /// Client identifier.
         client_id: String,
-        /// The node to which the client was connected; `None` if it was not connected.
+        /// The node that the client was connected to, or `None` if the client was offline.
         node: Option<NodeId>,
-        /// The fencing number of the session's newest connection.
+        /// The fencing token of the session's newest connection.
         fence: u64,
     },
-    /// The log has queued an event or a message for the persistent session of a connected client.
+    /// An event or an MQTT message was added to the queue of a persistent session. This change is
+    /// reported only if the session's client is connected.
     ClientQueued {
         /// Client identifier.
         client_id: String,
-        /// The node to which the session is connected.
+        /// The node that the session's client is connected to.
         node: NodeId,
     },
-    /// The will of the client with this session name was stored or removed.
+    /// A client's MQTT will message was stored or removed. The string is the name of the client's
+    /// session.
     Will(String),
-    /// A member was added or removed, or its name, address, feature level or status changed.
+    /// A member was added or removed, or its name, address, status or supported feature level
+    /// changed.
     Member(NodeId),
 }
 
-/// Why a log entry cannot be applied. The state stays unchanged, and the node must stop.
+/// The reason why a Raft log entry cannot be applied. After this error, the state is unchanged and
+/// the node must shut down.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
-    /// The caller has a bug: the entry's index is not above the index of the last applied entry.
+    /// The entry's index is not greater than the index of the last applied entry. This is a bug in
+    /// the caller.
     #[error("entry {index} is not above {applied}, the last one applied")]
     NotAbove {
         /// The entry's index.
@@ -121,23 +135,25 @@ pub enum ApplyError {
         /// Index of the last applied entry.
         applied: u64,
     },
-    /// The log needs a feature level that this version of Tern does not know.
+    /// The log entry switches the cluster to a feature level that this version of Tern does not
+    /// support. This node must be upgraded.
     #[error(
         "the log needs feature level {wanted}, this binary knows {FEATURE_LEVEL}: upgrade this node"
     )]
     FeatureLevel {
-        /// The feature level that the entry needs.
+        /// The feature level that the cluster is switching to.
         wanted: u32,
     },
 }
 
-/// The result of a proposal. A refused proposal changes nothing.
+/// The result of a proposal. A rejected proposal leaves the state unchanged.
 pub(crate) type Decision = Result<Reply, Refusal>;
 
 impl State {
-    /// Applies the entry at `index` of the log.
+    /// Applies the Raft log entry with the given `index`.
     ///
-    /// * Errors: [`ApplyError`]. After an error, the state is unchanged, and the node must stop.
+    /// * Errors: [`ApplyError`]. If this method fails, no part of the log entry has been applied,
+    ///   and the node must shut down.
     pub fn apply(&mut self, index: u64, entry: &Entry) -> Result<Applied, ApplyError> {
         if index <= self.core.applied {
             return Err(ApplyError::NotAbove { index, applied: self.core.applied });
@@ -168,9 +184,10 @@ impl State {
         Ok(applied)
     }
 
-    /// Returns the answer to a proposal. A retry gets the recorded answer, and any other proposal
-    /// is applied. Answers about a device's frames are stored with the device. All answers that are
-    /// not about frames share one list of limited length.
+    /// Processes one proposal and returns the reply. A retried proposal is not applied again; it
+    /// receives the reply that was recorded for the first attempt. For uplink, join, downlink and
+    /// TX_ACK commands, the state machine records the reply in the affected device's state. Replies
+    /// to the remaining commands go into a single cluster-wide list of limited length.
     fn decide(&mut self, proposal: &Proposal, applied: &mut Applied) -> Reply {
         let (request, command) = (proposal.request, &proposal.command);
         let about_frame = matches!(
@@ -279,14 +296,16 @@ impl State {
         }
     }
 
-    /// State time: the highest wall-clock time that a leader has written into a log entry. State
-    /// time goes back only through [`crate::Command::SetTimeBack`].
+    /// Returns the cluster's replicated wall-clock time, which is the latest timestamp that a
+    /// leader has written into a log entry. This time never goes backwards, except through a
+    /// [`crate::Command::SetTimeBack`] command.
     pub(crate) const fn time(&self) -> WallTime {
         self.core.now
     }
 }
 
-/// Returns an error if the existence of the object contradicts `must_exist`.
+/// Returns an error if `must_exist` is `Some(true)` but the object is missing, or `Some(false)` but
+/// the object already exists.
 pub(crate) fn check_put(
     must_exist: Option<bool>,
     exists: bool,

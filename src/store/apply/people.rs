@@ -86,9 +86,9 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Creates or changes a user. A change keeps the user's password, which only
-    /// [`Self::set_password`] replaces. Activating or deactivating a user raises `generation`,
-    /// which invalidates the user's older logins.
+    /// Creates or updates a user. Updating a user leaves the password unchanged; use
+    /// [`Self::set_password`] to replace it. Activating or deactivating a user invalidates the
+    /// user's existing logins, by incrementing the `generation` counter.
     pub(super) fn put_user(&mut self, put: &Put<User>) -> Decision {
         let id = put.value.id;
         let old = self.users.get(&id).cloned();
@@ -156,9 +156,9 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Creates or changes an MQTT account. A change of the account's scope ends its persistent
-    /// sessions. The queues of the old sessions can contain messages that the account is no longer
-    /// allowed to see.
+    /// Creates or updates an MQTT account. If the account's permissions (its scope or its rules)
+    /// change, all of the account's persistent sessions are ended. The sessions must end because
+    /// they might have queued messages that the account is no longer allowed to read.
     pub(super) fn put_mqtt_account(
         &mut self,
         put: &Put<MqttAccount>,
@@ -205,7 +205,7 @@ impl State {
         applied.changes.push(Change::MqttAccount(name.to_owned()));
     }
 
-    /// Removes the MQTT accounts whose scope equals `scope`.
+    /// Removes the MQTT accounts that have exactly the given scope.
     pub(super) fn remove_accounts_within(&mut self, scope: MqttScope, applied: &mut Applied) {
         let within = self.mqtt_accounts.values().filter(|account| account.scope == scope);
         for name in within.map(|account| account.name.clone()).collect::<Vec<_>>() {

@@ -1,6 +1,6 @@
-//! Applies the changes that applications and operators make to a device's downlink queue. An item
-//! that is assigned to a downlink stays in the queue, because a gateway might already be sending
-//! it.
+//! Updates a device's downlink queue at the request of an application or an operator. A queue item
+//! that has been assigned to a downlink cannot be flushed or cancelled, because a gateway might
+//! already be transmitting it.
 
 use lorawan::DevEui;
 use sabotage::Bug;
@@ -37,7 +37,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Checks that the port and size of a queue item fit into a LoRaWAN frame.
+    /// Checks that a queue item has a valid application FPort, and that its payload fits in a
+    /// LoRaWAN frame.
     pub(super) fn check_item(item: &QueueItem) -> Result<(), Refusal> {
         if !(1..=223).contains(&item.f_port) {
             let text = format!("FPort {} is not within 1..=223", item.f_port);

@@ -1,10 +1,13 @@
-//! Turns a state into the start of a new cluster, after a restore or after the loss of a majority.
+//! Starts a new cluster from an old cluster's saved state. Tern uses this module to restore a
+//! backup, or to recover after a majority of the nodes has been lost.
 //!
-//! The old cluster may have continued after the state was saved. The new cluster cannot know how
-//! many downlinks the old cluster has sent since then. LoRaWAN encrypts each downlink with its
-//! counter value. The new cluster must therefore not repeat a value of the old cluster, and skips
-//! many downlink counter values. No log entry calls [`State::renew`]. The renewed state becomes the
-//! first snapshot of the new cluster.
+//! The old cluster might have kept running after the state was saved. The new cluster cannot know
+//! how many downlinks the old cluster sent after the state was saved. LoRaWAN uses the frame
+//! counter to encrypt each downlink, so a counter value must never be reused. The new cluster
+//! therefore advances every downlink frame counter far enough to skip the values that the old
+//! cluster has probably used. No Raft command is involved: the restore or recovery code calls
+//! [`State::renew`] directly. The result of `State::renew` becomes the new cluster's first
+//! snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,40 +25,45 @@ use crate::model::Device;
 use crate::state::{Cluster, Parent, RetiredNumbers};
 use crate::{Event, EventRow, Id, Member, Reply, State};
 
-/// Minimum number of values that each downlink counter skips. A device that got more downlinks than
-/// this without a record must join again.
+/// Minimum amount by which each downlink frame counter is advanced after a restore or recovery. A
+/// device must rejoin if it has already received frame counters higher than the advanced value.
 pub const SKIPPED_MIN: u32 = 4_096;
-/// Number of JoinNonces that the new cluster skips for each device.
+/// Minimum amount by which each device's JoinNonce is advanced after a restore or recovery.
 const JOIN_NONCES_SKIPPED: u32 = 4_096;
-/// The first JoinNonce that does not fit into 24 bits. A device can no longer join when its next
-/// JoinNonce has this value.
+/// A JoinNonce has 24 bits, so every valid JoinNonce is below this value. When a device's JoinNonce
+/// counter reaches this value, the device can no longer join.
 const JOIN_NONCE_END: u32 = 0x100_0000;
-/// Minimum increase of the downlink counter at which a device before LoRaWAN 1.0.4 may refuse a
-/// downlink. Source: LoRaWAN 1.0.3 §4.3.1.5, MAX_FCNT_GAP.
+/// A device older than LoRaWAN 1.0.4 might reject a downlink if the frame counter has jumped by
+/// this amount or more. Source: LoRaWAN 1.0.3 §4.3.1.5, MAX_FCNT_GAP.
 const GAP_MAX: u32 = 16_384;
-/// The feature level from which a cluster can name its parent.
+/// A restored or recovered cluster records which cluster its data came from. This constant is the
+/// first feature level that supports storing that information.
 const PARENT_LEVEL: u32 = 5;
 const HOUR_MICROS: u128 = 3_600_000_000;
-/// A device may get a downlink this often although its recent traffic does not show it.
+/// After a restore, Tern must estimate how many downlinks each device has received since the
+/// backup. Tern assumes that even an apparently idle device has received one downlink every ten
+/// minutes.
 const UNSEEN_EVERY: Duration = Duration::from_secs(600);
-/// A device may join this often.
+/// After a restore, Tern must estimate how many JoinNonces have been used since the backup. The
+/// estimate assumes that each device joins once per `JOIN_EVERY`.
 const JOIN_EVERY: Duration = Duration::from_secs(60);
-/// Maximum age of a saved state whose device sessions can continue. After a longer time, the old
-/// cluster may have used too many downlink counter values.
+/// Device sessions can be resumed only if the backup or saved state is no older than this. If a
+/// backup is too old, Tern cannot safely estimate how many downlinks were sent after the backup was
+/// taken.
 pub const SAVED_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
-/// The recent uplinks of each device, counted in the event log. The server sends at most one new
-/// downlink for each uplink. The number of uplinks therefore limits the number of used downlink
-/// counter values.
+/// The number of recent uplinks from each device, as counted from the event log. Each uplink
+/// triggers at most one new downlink, so a device's uplink count is an upper bound on its downlink
+/// count.
 #[derive(Clone, Debug, Default)]
 pub struct Usage {
     uplinks: BTreeMap<DevEui, u32>,
-    /// Times of the earliest and the latest counted uplink.
+    /// Timestamps of the earliest and the latest uplink that were counted.
     span: Option<(WallTime, WallTime)>,
 }
 
 impl Usage {
-    /// Counts the event row if it contains an uplink.
+    /// If `row` describes an uplink, adds one to the device's uplink count.
     pub fn note(&mut self, row: &EventRow) {
         if !matches!(row.event, Event::Up(_)) {
             return;
@@ -66,18 +74,19 @@ impl Usage {
         self.span = Some((first.min(row.time), last.max(row.time)));
     }
 
-    /// Returns whether no uplink was counted.
+    /// Returns `true` if no uplinks have been counted.
     pub const fn is_empty(&self) -> bool {
         self.span.is_none()
     }
 
-    /// Returns the expected number of uplinks from a device in the time `elapsed`, at its recent
-    /// rate.
+    /// Estimates how many uplinks a device sends during the period `elapsed`, based on the device's
+    /// recent uplink rate.
     fn expected(&self, dev_eui: DevEui, elapsed: Duration) -> u128 {
         let (Some((first, last)), Some(uplinks)) = (self.span, self.uplinks.get(&dev_eui)) else {
             return 0;
         };
-        // An event log of less than a minute says little about the rate.
+        // Measure the uplink rate over at least one minute, because a shorter period gives an
+        // unreliable rate.
         let span = last.since(first).max(Duration::from_secs(60));
         (u128::from(*uplinks) * elapsed.as_micros()).div_ceil(span.as_micros())
     }
@@ -86,49 +95,53 @@ impl Usage {
 /// The information that a new cluster needs to start from a saved state.
 #[derive(Clone, Debug, Default)]
 pub struct Renewal {
-    /// Identifier of the new cluster, a random value.
+    /// The randomly generated identifier of the new cluster.
     pub cluster: Id,
-    /// Time since the state was saved. The old cluster may have served devices during this time.
+    /// Time elapsed since the state was saved. The original cluster might have kept serving devices
+    /// after the state was saved.
     pub elapsed: Duration,
-    /// The recent traffic of the devices.
+    /// The devices' recent uplink traffic.
     pub usage: Usage,
-    /// The lowest sequence number from which on no event row is missing. If all rows are missing,
-    /// use any number above the last row.
+    /// The sequence number of the oldest event to keep. From that event onwards, the event log must
+    /// be complete. If this value is higher than the sequence number of the newest event, all
+    /// events are discarded.
     pub first_event: u64,
-    /// Index of the last entry in the old log. Not every log entry contains a command, so the state
-    /// may end at a lower index.
+    /// Index of the last entry in the old cluster's Raft log. This index can be higher than the
+    /// index of the last applied command, because some Raft log entries contain no command.
     pub log_end: u64,
-    /// Whether all devices must activate again. Devices that join over the air then lose their
-    /// sessions. Personalised (ABP) devices can still send uplinks, but get no downlinks.
+    /// Whether to end all device sessions, so that every device must activate again. OTAA devices
+    /// then lose their sessions and must rejoin. ABP devices cannot rejoin, so they keep their
+    /// sessions and can still send uplinks. With this option, ABP devices receive no more
+    /// downlinks, because the old cluster might already have used their next frame counters.
     pub end_sessions: bool,
 }
 
-/// The changes that [`State::renew`] has made.
+/// A summary of the changes that [`State::renew`] made.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Renewed {
-    /// Number of devices that must join again, because their sessions have ended.
+    /// Number of OTAA devices that must rejoin because their sessions were ended.
     pub ended: usize,
-    /// Number of personalised (ABP) devices that get no downlinks until they have new keys.
+    /// Number of ABP devices that will receive no downlinks until they are given new session keys.
     pub muted: usize,
-    /// Devices that may refuse downlinks until they join again. The new cluster has skipped too
-    /// many downlink counter values for these devices.
+    /// The devices that might reject downlinks until they rejoin. Their downlink frame counters
+    /// have jumped further than their LoRaWAN version allows.
     pub far: Vec<DevEui>,
-    /// Number of downlinks in the queues of all devices. The old cluster may have already sent some
-    /// of these downlinks.
+    /// Total number of queued downlinks across all devices. The old cluster might already have sent
+    /// some of the queued downlinks.
     pub queued: usize,
-    /// New event rows, which the caller must store.
+    /// New event log rows, which the caller must store.
     pub rows: Vec<EventRow>,
 }
 
 impl State {
-    /// Turns this state into the start of a new cluster with one node. The node gets a raft id that
-    /// no node of the old cluster has had. Links between old members therefore cannot mistake the
-    /// node for an old member.
+    /// Converts this state into the initial state of a new single-node cluster. The node is
+    /// assigned a Raft ID that no node in the old cluster ever had. The old cluster's surviving
+    /// members therefore cannot mistake this node for one of their peers.
     ///
-    /// * The new cluster has no other members. No node holds downlink counter values or connections
-    ///   of MQTT clients.
-    /// * Users, API keys, MQTT accounts and queues stay.
-    /// * Returns `None` without any change if the state belongs to no cluster.
+    /// * The new cluster has no other members. All reserved ranges of downlink frame counters are
+    ///   invalidated, and all MQTT clients are marked as disconnected.
+    /// * Users, API keys, MQTT accounts and queues are preserved.
+    /// * Returns `None` and changes nothing if the state does not belong to a cluster.
     pub fn renew(&mut self, renewal: &Renewal) -> Option<Renewed> {
         let Cluster { id, name, .. } = self.core.cluster.take()?;
         let nodes = self.live_members().map(|(_, member)| member.plate.clone()).collect();
@@ -138,9 +151,13 @@ impl State {
         let booted_at = self.time();
         let member = Member { feature_level: FEATURE_LEVEL, booted_at, ..Member::default() };
         let log_end = renewal.log_end.max(self.core.applied);
-        // The next log entry starts the new leader's term, so no other member can get this raft id.
+        // A member's Raft ID is derived from the index of the log entry that admits the member.
+        // Derive this node's Raft ID in the same way, from log index `log_end + 1`. The entry at
+        // `log_end + 1` is in fact the one that starts the new leader's term. The leader's first
+        // entry admits no member, so no other member can be assigned the same ID.
         self.members = OrdMap::unit(NodeId(ADMITTED_ABOVE + log_end + 1), member);
-        // No repeated request from the old cluster can reach the new cluster.
+        // The recorded replies exist only to deduplicate retried requests. Discard the recorded
+        // replies, because the new cluster never receives retries of the old cluster's requests.
         self.replies = OrdMap::new();
         self.index.replies = OrdMap::new();
         self.events.forget_below(renewal.first_event);
@@ -180,7 +197,7 @@ impl State {
             device.session.as_ref().is_some_and(|session| !session.abp)
         });
         if end_sessions && joined == Some(true) {
-            // The device has a session, so the deactivation cannot fail.
+            // The device has a session, so deactivating it cannot fail.
             let _ = self.deactivate(dev_eui, applied);
             renewed.ended += 1;
         }
@@ -193,7 +210,12 @@ impl State {
         }
     }
 
-    /// Skips values of all devices, unless that was done for this copy or a newer one.
+    /// Advances every device's downlink frame counters and JoinNonce. This is necessary when a node
+    /// boots from a copy of a data folder. The node might have kept running after its data folder
+    /// was copied. It might then have used frame counters and nonces that the copied folder does
+    /// not record. `copied_at` is the time at which the copy was made. The cluster stores
+    /// `copied_at`, so that booting twice from the same copied folder advances the frame counters
+    /// only once. The method does nothing unless `copied_at` is later than the stored time.
     pub(super) fn skip_numbers(&mut self, copied_at: WallTime) -> Decision {
         if self.core.feature_level < CLOCKS_LEVEL {
             return Err(crate::levels::lacking(CLOCKS_LEVEL));
@@ -211,8 +233,10 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Skips downlink counter values of ended sessions, because an operator may activate a device
-    /// with old keys.
+    /// When a device session ends, the cluster remembers its downlink frame counters in case the
+    /// same keys are used again. This method advances the downlink frame counters of ended
+    /// sessions. After the backup was taken, the old cluster might have reactivated an ended
+    /// session's keys and sent more downlinks.
     fn renew_retired(&mut self, end_sessions: bool) {
         let by = if end_sessions { u32::MAX } else { SKIPPED_MIN };
         let raised = |numbers: &RetiredNumbers| RetiredNumbers {
@@ -225,11 +249,14 @@ impl State {
 }
 
 impl Device {
-    /// Skips downlink counter values and JoinNonces that may have been used since the state was
-    /// saved.
+    /// Advances the device's downlink frame counters and JoinNonce past any values that might have
+    /// been used since the backup or snapshot was taken.
     ///
-    /// * `expected`: expected number of uplinks since then.
-    /// * `mutes`: whether personalised devices get no more downlinks.
+    /// * `expected`: the estimated number of uplinks that the device has sent since the state was
+    ///   saved.
+    /// * `mutes`: whether to block all further downlinks to the device if it uses ABP. OTAA devices
+    ///   are not affected. If the server sends no downlinks, it cannot reuse a frame counter. To
+    ///   block downlinks, this method sets the session's downlink frame counters to their maximum.
     fn skip_numbers(&mut self, expected: u128, elapsed: Duration, mutes: bool) {
         (self.last_home, self.last_reply, self.earlier_replies) = (None, None, None);
         if let Some(keys) = &mut self.keys {
@@ -244,9 +271,11 @@ impl Device {
     }
 }
 
-/// Returns how many downlink counter values to skip: [`SKIPPED_MIN`], and twice the expected use
-/// since the state was saved. The result grows with the time, so that a second restore of the same
-/// state does not repeat the values that were used after the first one.
+/// Returns how far to advance a session's downlink frame counters. Tern estimates how many
+/// downlinks were sent after the state was saved. The result is twice that estimate, plus
+/// [`SKIPPED_MIN`]. The estimate grows with the age of the backup, so a second restore of the same
+/// backup advances the counters further than the first. A second restore thus skips the frame
+/// counters that were used after the first restore.
 fn numbers_to_skip(session: &DeviceSession, expected: u128, elapsed: Duration) -> u32 {
     let hourly = session.traffic.map_or(0, |one| one.confirmed.max(one.confirmed_before));
     let confirmed = (u128::from(hourly) * elapsed.as_micros()).div_ceil(HOUR_MICROS);
@@ -260,8 +289,10 @@ fn skip(counter: &mut DownlinkCounter, numbers: u32) {
     raise_next(counter, counter.next.saturating_add(by));
 }
 
-/// Returns how often something happens in the time `elapsed`, but at most in [`SAVED_AGE_MAX`].
-/// Without this limit, a wrong clock could make all devices refuse their next downlinks.
+/// Returns how many intervals of length `every` are needed to cover `elapsed`. The elapsed time is
+/// capped at [`SAVED_AGE_MAX`]. Without the cap, a wrong clock could make a backup look years old.
+/// The estimated number of downlinks sent since the backup would be huge. The frame counters would
+/// advance so far that every device would reject downlinks.
 fn count(elapsed: Duration, every: Duration) -> u32 {
     u32::try_from(elapsed.min(SAVED_AGE_MAX).as_secs().div_ceil(every.as_secs()))
         .unwrap_or(u32::MAX)
@@ -272,8 +303,8 @@ fn later(nonce: JoinNonce, elapsed: Duration) -> JoinNonce {
     JoinNonce(nonce.0.saturating_add(skipped).min(JOIN_NONCE_END))
 }
 
-/// Returns whether the device may refuse its next downlink, because too many downlink counter
-/// values were skipped.
+/// Returns whether the device might reject its next downlink because the downlink frame counter has
+/// jumped too far.
 fn is_far(session: &DeviceSession) -> bool {
     let skipped = session.n_f_cnt_down.skipped.unwrap_or(0);
     session.mac_version < MacVersion::V1_0_4 && skipped >= GAP_MAX

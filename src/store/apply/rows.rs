@@ -1,4 +1,5 @@
-//! Writes rows of the event log, and puts them into the queues of persistent sessions.
+//! Appends rows to the event log, and queues the events for the persistent MQTT sessions that
+//! subscribe to them.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use super::Applied;
 use crate::model::{Device, Tags};
 use crate::{DeviceInfo, Event, EventRow, Id, LogCode, LogLevel, State, codec};
 
-/// Appends the event rows that one proposal writes about one device.
+/// A helper that appends rows to the event log. A `Rows` value is used for one device while one
+/// Raft proposal is applied.
 pub(super) struct Rows<'a> {
     state: &'a mut State,
     applied: &'a mut Applied,
@@ -17,7 +19,8 @@ pub(super) struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    /// Prepares event rows about `device`. The rows contain the device's present names and tags.
+    /// Creates a writer for event log rows about `device`. Each row includes the device's current
+    /// names and tags.
     pub(super) fn of(state: &'a mut State, applied: &'a mut Applied, device: &Device) -> Self {
         let device = Arc::new(state.device_info(device));
         Self { state, applied, device }
@@ -25,7 +28,8 @@ impl<'a> Rows<'a> {
 
     /// Appends a row to the event log.
     ///
-    /// * `source`: distinguishes the event from other events of the same kind and device.
+    /// * `source`: identifies the cause of the event. The event's unique ID is derived from
+    ///   `source`, the DevEUI and the kind of event.
     pub(super) fn write(&mut self, source: &EventSource, time: WallTime, event: Event) {
         let kind = match &event {
             Event::Up(_) => EventKind::Up,
@@ -45,29 +49,34 @@ impl<'a> Rows<'a> {
         self.applied.rows.push(row);
     }
 
-    /// Appends a row of the kind `log`. The row's identifier depends on its time and position, so
-    /// two rows can have the same text.
+    /// Appends a `log` event to the event log. The event ID is derived from the timestamp and the
+    /// sequence number, so two `log` events with the same text still have different IDs.
     pub(super) fn log(&mut self, level: LogLevel, code: LogCode, text: &str, context: Tags) {
         let description = text.to_owned();
         let (source, time) = (self.moment(), self.state.time());
         self.write(&source, time, Event::Log { level, code, description, context });
     }
 
-    /// Writes a warning: downlink counter values are now granted one by one, because too many were
-    /// skipped.
+    /// Logs a warning that the server now reserves only one downlink frame counter at a time for
+    /// this device. The server normally reserves downlink frame counters in batches. Any unused
+    /// counters in a batch are skipped, so the device sees its frame counter jump. If too many
+    /// counters are skipped, the device might reject the next downlink because its frame counter is
+    /// too far ahead.
     pub(super) fn scarce_numbers(&mut self) {
         let text = "Downlink frame-counters are granted one by one: too many were skipped since \
                     the device was last known to receive one";
         self.log(LogLevel::Warning, LogCode::FCntDown, text, Tags::new());
     }
 
-    /// State time: the highest wall-clock time that a leader has written into a log entry. State
-    /// time goes back only through [`crate::Command::SetTimeBack`].
+    /// Returns the cluster's replicated wall-clock time, which is the latest timestamp that a
+    /// leader has written into a log entry. This time never goes backwards, except through a
+    /// [`crate::Command::SetTimeBack`] command.
     pub(super) const fn now(&self) -> WallTime {
         self.state.time()
     }
 
-    /// Makes an event source from the state time and the next row's sequence number.
+    /// Returns the values that identify the next event in the event log. The `EventSource` holds
+    /// the cluster's current time and the event's sequence number.
     pub(super) fn moment(&self) -> EventSource {
         let ordinal = u32::try_from(self.state.events.next & u64::from(u32::MAX));
         EventSource::Moment { at: self.state.time(), ordinal: ordinal.unwrap_or(u32::MAX) }
@@ -75,7 +84,7 @@ impl<'a> Rows<'a> {
 }
 
 impl State {
-    /// Returns the present names, tags and owners of a device.
+    /// Returns a device's current names and tags, along with its application and tenant.
     pub fn device_info(&self, device: &Device) -> DeviceInfo {
         let application = self.application(device.application_id);
         let profile = self.device_profile(device.device_profile_id);

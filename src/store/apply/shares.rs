@@ -1,7 +1,9 @@
-//! Queues messages for shared subscriptions, and moves them away from members that have gone.
+//! Queues messages for MQTT shared subscriptions, and reassigns the messages when a subscriber in
+//! the group disconnects.
 //!
-//! Only messages with QoS 1 move to another member. A message with QoS 0 or 2 may have reached its
-//! first member, and must not arrive twice. Source: MQTT 5.0 §4.8.2.
+//! Only QoS 1 messages are reassigned to another subscriber in the group. A QoS 0 or QoS 2 message
+//! must not be delivered twice. The disconnected subscriber might already have received its copy,
+//! so passing the message to another subscriber could deliver it twice. Source: MQTT 5.0 §4.8.2.
 
 use mqtt::TopicName;
 use sabotage::Bug;
@@ -13,16 +15,20 @@ use crate::{
 };
 
 impl State {
-    /// Chooses one member of each group that wants a message, and records its turn.
+    /// For each shared subscription group that matches the topic, chooses one subscriber to receive
+    /// the message. Records when each subscriber was last chosen, so that the subscribers in a
+    /// group can take turns.
     ///
-    /// * Returns the name of each chosen session, with its subscription.
+    /// * Returns the client ID and the matching subscription of each chosen subscriber.
     pub(super) fn choose_members(
         &mut self,
         topic: &TopicName,
         publisher: &str,
     ) -> Vec<(String, MqttSubscription)> {
         let choose = |ShareGroup { share, members }: ShareGroup<'_>| {
-            // If no member is connected, the message waits in a session that outlives its node.
+            // If no subscriber in the group is reachable, prefer a session with a nonzero expiry
+            // interval. A session with an expiry interval of 0 is deleted if its node fails, and
+            // its queued messages could then be lost.
             let rank = |one: &ClientSession| match self.is_present(one) {
                 true => 2,
                 false => u8::from(one.expiry_s > 0),
@@ -44,7 +50,8 @@ impl State {
         chosen.into_iter().map(record).collect()
     }
 
-    /// Moves the shared messages of all absent clients to connected members of their groups.
+    /// Moves queued shared-subscription messages from offline clients to connected subscribers in
+    /// the same group.
     pub(super) fn relieve_absent_members(&mut self, applied: &mut Applied) {
         if self.index.shares.is_empty() {
             return;
@@ -56,10 +63,12 @@ impl State {
         }
     }
 
-    /// Moves the shared messages of one session to other members of its groups.
+    /// Takes the messages that are queued for a member of a shared subscription, and gives them to
+    /// other members of the group.
     ///
-    /// * `ends`: whether the session ends. Its messages then go to an absent member if no member is
-    ///   connected.
+    /// * `ends`: whether the departing member's session is ending. Normally, the queued messages
+    ///   move only to subscribers that are connected. If that member's session is ending and nobody
+    ///   else in the group is connected, the messages are queued for offline members instead.
     pub(super) fn hand_on(&mut self, client_id: &str, ends: bool, applied: &mut Applied) {
         let Some(session) = self.client_sessions.get(client_id).cloned() else { return };
         if session.queue.is_empty() || sabotage::planted(Bug::SharedNotHandedOn) {
@@ -80,8 +89,10 @@ impl State {
         }
     }
 
-    /// Returns the members that can take the messages of `session`. A queue entry does not contain
-    /// its topic, so an heir must be allowed to read everything that the session can read.
+    /// Returns the subscribers that are allowed to take over the messages queued for `session`.
+    /// Each subscriber must belong to the group `share` and have the same read permissions as
+    /// `session`. Queue entries do not record their topics, so the broker cannot check whether a
+    /// subscriber is allowed to read a particular message.
     fn heirs(
         &self,
         session: &ClientSession,
@@ -98,7 +109,7 @@ impl State {
             self.client_sessions().filter(fits).partition(|one| self.is_present(one));
         let mut heirs = if present.is_empty() && ends { absent } else { present };
         if self.share_strategy() != ShareStrategy::RoundRobin {
-            // One heir gets the messages in their order.
+            // Give all the messages to a single subscriber, to preserve their order.
             heirs.sort_by_key(|one| one.fence);
             heirs.truncate(1);
         }
@@ -109,8 +120,8 @@ impl State {
     }
 }
 
-/// Makes the queue entry for a member of a group. `qos` and `retain` are the values with which the
-/// message was published.
+/// Creates the queue entry for a subscriber in a shared subscription group. The `qos` and `retain`
+/// arguments are the values that the publisher set on the message.
 pub(super) fn shared_place(
     pointer: Pointer,
     qos: u8,

@@ -1,7 +1,11 @@
-//! Sets the state time back after a leader's wall clock was ahead.
+//! Rewinds the cluster's wall-clock time when a leader with a fast clock has pushed it into the
+//! future.
 //!
-//! State time follows the wall clocks of the leaders, and never goes back by itself. A single log
-//! entry from a leader whose clock is years ahead would therefore stop the state time for years.
+//! The cluster's wall-clock time is the highest timestamp that any leader has written to the Raft
+//! log. Normally, the cluster's time never moves backwards. Suppose that one leader writes a
+//! timestamp ten years in the future. The cluster's clock jumps ten years ahead. It then stands
+//! still for ten years, because every correct timestamp is lower. Resetting the cluster's clock to
+//! the correct time lets it advance normally again.
 
 use clock::WallTime;
 
@@ -12,7 +16,8 @@ use crate::model::{Device, ItemState};
 use crate::{Reply, State};
 
 impl State {
-    /// Returns the current state time and leader ticks.
+    /// Returns the cluster's current wall-clock time and monotonic time. Both values are derived
+    /// from the Raft log, so all nodes agree on them.
     pub(super) fn clocks(&self) -> Clocks {
         let has_ticks = self.core.feature_level >= CLOCKS_LEVEL;
         Clocks { wall: self.core.now, ticks: has_ticks.then_some(self.core.ticks) }
@@ -35,15 +40,17 @@ impl State {
 }
 
 impl Device {
-    /// Records that the device has sent a frame. An earlier record after the current state time is
-    /// ignored, because a wrong clock has written it.
+    /// Updates the device's last-seen time after the device has sent a frame. A stored last-seen
+    /// time that lies in the future is discarded, because it must have come from a wrong clock.
     pub(super) fn saw(&mut self, received_at: WallTime, now: WallTime) {
         let before = self.last_seen_at.filter(|at| *at <= now);
         self.last_seen_at = before.max(Some(received_at.min(now)));
     }
 
-    /// Returns whether a wait for an acknowledgement or for the next DevStatusReq began after
-    /// `now`. A wait with a later start would last until the state time has reached that start.
+    /// Returns whether any of the device's timers has a start time later than `now`. After the
+    /// cluster's clock is set back, a running timer can appear to have started in the future. The
+    /// timer would then fire late: the next DevStatusReq would be delayed, or a confirmed downlink
+    /// would take too long to time out.
     fn waits_since_after(&self, now: WallTime) -> bool {
         let sessions = [&self.session, &self.pending_session].into_iter().flatten();
         let mut asked = sessions.filter_map(|session| session.status_requested_at);
@@ -54,7 +61,8 @@ impl Device {
         asked.any(|at| at > now) || self.queue.iter().any(|item| is_late(item.state))
     }
 
-    /// Changes the start of all waits that began after `now` to `now`.
+    /// Clamps the start times of the device's timers to `now`, so that none lies in the future
+    /// after the clock has been rewound.
     fn wait_since(&mut self, now: WallTime) {
         for session in [&mut self.session, &mut self.pending_session].into_iter().flatten() {
             session.status_requested_at = session.status_requested_at.map(|at| at.min(now));

@@ -1,9 +1,9 @@
-//! Accepts each data frame only once, even if several nodes propose it, and applies it to the
-//! device.
+//! Accepts each data uplink only once, even if several nodes propose it, and updates the device's
+//! state accordingly.
 //!
-//! Each accepted frame writes an `up` row, even if it has no application payload. The event log
-//! therefore contains every frame that the server has acknowledged. The event rows of one frame
-//! have the order `log`, `status`, `ack`, `up`.
+//! Every accepted uplink adds an `up` event to the event log, even if the uplink has no application
+//! payload. The event log therefore contains every uplink that the server has acknowledged. The
+//! events for one uplink are written in the order `log`, `status`, `ack`, `up`.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::model::{
 };
 use crate::{Event, Id, LogCode, LogLevel, Reply, State, UpEvent};
 
-/// The changes that an accepted frame has made to its device.
+/// The changes that an accepted uplink made to the device's state.
 pub(super) struct Accepted {
     session_epoch: SessionEpoch,
     dev_addr: DevAddr,
@@ -34,13 +34,14 @@ pub(super) struct Accepted {
     settled: Vec<Confirmation>,
     queue_changed: bool,
     session_changed: bool,
-    /// Whether this frame made the log start to grant downlink counter values one by one.
+    /// True if this uplink made the server stop reserving downlink frame counters in batches. The
+    /// server now reserves them one at a time.
     became_scarce: bool,
 }
 
 impl Accepted {
-    /// A late frame that has only written its event, because newer frames of the device were
-    /// accepted before.
+    /// Creates the result for an uplink that was accepted out of order. An out-of-order uplink
+    /// produces an event but changes no MAC state.
     pub(super) const fn event_only(session_epoch: SessionEpoch, dev_addr: DevAddr) -> Self {
         Self {
             session_epoch,
@@ -72,8 +73,9 @@ impl State {
         if device.is_disabled {
             return gone;
         }
-        // The first frame after a join ends the old session. The state records the downlink
-        // counters of an ABP session, because an operator can activate that session again.
+        // The first uplink after an OTAA join ends the device's old session. If the old session is
+        // an ABP session, save its downlink frame counters. An operator might later restore the old
+        // ABP keys. The device's downlink frame counters must then continue where they left off.
         let personalised = device.session.as_ref().is_some_and(|session| session.abp);
         if personalised && device.pending_session.is_some() {
             self.retire_sessions(uplink.dev_eui);
@@ -132,8 +134,9 @@ impl State {
             };
             let (queue_item_id, f_cnt_down) = (Id(settled.item_id), settled.f_cnt_down);
             rows.write(&ack_source, time, Event::Ack { queue_item_id, acknowledged, f_cnt_down });
-            // A device normally has at most one confirmed downlink that waits for an
-            // acknowledgement. An imported device can have several unacknowledged downlinks.
+            // A device normally has at most one confirmed downlink awaiting acknowledgement. An
+            // imported device can have several unacknowledged downlinks. Give each `ack` event its
+            // own `EventSource`, so that the event IDs differ.
             ack_source = rows.moment();
         }
         let up = UpEvent {
@@ -153,8 +156,9 @@ impl State {
         rows.write(&source, time, Event::Up(Box::new(up)));
     }
 
-    /// The locations of the gateways that received an uplink. `None` if no gateway is registered,
-    /// or if the feature level is below 3.
+    /// Returns the locations of the gateways that received an uplink. Returns `None` if none of
+    /// those gateways is registered. Events include gateway locations only at cluster feature level
+    /// 3 or higher, so the result is `None` at lower levels.
     fn locations_of(&self, receptions: &[Reception]) -> Option<Vec<Option<Location>>> {
         let of = |heard: &Reception| self.gateway(heard.gateway).map(|gateway| gateway.location);
         let all: Vec<_> = receptions.iter().take(RECEPTIONS_MAX).map(of).collect();
@@ -171,21 +175,27 @@ impl State {
     }
 }
 
-/// The time at which the log decides about a frame.
+/// Tells the uplink logic the current time and the current position in the Raft log.
 struct FrameTime {
-    /// State time.
+    /// The cluster's replicated wall-clock time.
     now: WallTime,
-    /// The result of [`State::frame_ticks`].
+    /// The cluster's monotonic time, which is the same on every node: see [`State::frame_ticks`].
     ticks: Option<u64>,
-    /// The result of [`State::moment`].
+    /// If a device's frame counter skips a value, the missing uplink might still arrive later. The
+    /// cluster uses these Raft log indexes to work out whether any node might still be buffering a
+    /// late uplink. [`State::moment`] explains the rule.
     moment: Option<Moment>,
-    /// Whether the log grants many downlink counter values, to the node that hears the device.
+    /// True if the cluster is at feature level 7 or higher. At feature level 7 or higher, the
+    /// cluster reserves downlink frame counters in larger batches. From feature level 7, a
+    /// session's first batch of downlink frame counters goes to a node whose gateways can hear the
+    /// device.
     is_generous: bool,
 }
 
-/// Decides about a data frame and applies it to its device.
+/// Accepts or rejects a data uplink, and updates the device's state if the uplink is accepted.
 ///
-/// * Returns the reply. For an accepted frame, also returns the changes to the device.
+/// * Returns the reply to the proposal. If the uplink was accepted, the result also describes the
+///   changes to the device.
 fn decide(
     device: &mut Device,
     profile: &Arc<DeviceProfile>,
@@ -201,7 +211,7 @@ fn decide(
     }
 }
 
-/// Applies the newest frame of a device.
+/// Processes a device's newest uplink, and updates the device's session and downlink queue.
 fn accept(
     device: &mut Device,
     profile: &Arc<DeviceProfile>,
@@ -226,8 +236,8 @@ fn accept(
     let reply = transition::accept_uplink(session, skip, home, uplink, now, is_generous);
     let UplinkReply::Accepted { grant, .. } = reply else { return (reply, None) };
     session.uplink.ticks = ticks;
-    // If the device has restarted its frame counter, the session gets a new epoch. The new epoch is
-    // higher than all earlier epochs of the device.
+    // An epoch number identifies each session of a device. A frame counter reset starts a new
+    // session, which needs a number that the device has not used before.
     let was_reset = session.epoch != epoch_before;
     if was_reset {
         device.last_epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
@@ -250,7 +260,9 @@ fn accept(
         let replaced = core::mem::replace(&mut device.session, device.pending_session.take());
         let ended = replaced.zip(moment).map(|(old, moment)| EndedSession::of(&old, moment));
         device.remember_ended(ended, moment);
-        // At feature level 3 and above, the join has already emptied the queue.
+        // At feature level 3 or higher, the downlink queue was already flushed when the device's
+        // OTAA join was accepted. Below feature level 3, the downlink queue is flushed here, on the
+        // first uplink after the join.
         end_flights(device, profile.flush_queue_on_activate && ticks.is_none())
     } else {
         let queue: Vec<_> = device.queue.iter().map(item_view).collect();
@@ -281,7 +293,8 @@ fn accept(
     (UplinkReply::Accepted { session_epoch, grant }, Some(accepted))
 }
 
-/// Removes the settled items from the queue of the device.
+/// Removes the items listed in `settled` from the device's downlink queue. Each of these downlinks
+/// was acknowledged, was reported as unacknowledged, or needed no acknowledgement.
 fn remove_settled(device: &mut Device, settled: &mut Vec<Confirmation>) {
     if sabotage::planted(Bug::ConfirmedWithoutEnd) {
         let lost = settled.extract_if(.., |one| one.fate == ItemFate::Lost).collect::<Vec<_>>();
@@ -294,14 +307,17 @@ fn remove_settled(device: &mut Device, settled: &mut Vec<Confirmation>) {
     }
 }
 
-/// Whether the log grants downlink counter values one by one to this session, so that fewer values
-/// are skipped.
+/// Returns whether the server reserves only one downlink frame counter at a time for this session.
+/// Counter values that are reserved but never used are skipped, so the device sees its downlink
+/// frame counter jump. Reserving one counter at a time leaves fewer values unused, so the device's
+/// frame counter jumps less.
 pub(super) fn is_scarce(session: &mac::DeviceSession) -> bool {
     session.traffic.is_some_and(|traffic| traffic.scarce)
 }
 
 impl Device {
-    /// Returns the recorded answer to `request`, if it is still among the device's last answers.
+    /// Returns the cached reply to `request`, if the device's cache of recent replies still
+    /// contains it.
     pub(super) fn reply_to(&self, request: RequestId) -> Option<Reply> {
         match &self.last_reply {
             Some((asked, reply)) if *asked == request => Some(reply.clone()),
@@ -309,9 +325,10 @@ impl Device {
         }
     }
 
-    /// Stores the log's answer to a request about a frame, for retries of the request. Each device
-    /// also keeps a few earlier answers of the log. Answers to `PlanDownlink` are counted
-    /// separately from answers about uplinks and joins.
+    /// Caches the reply to a command that concerns this device, so that a retry of the command
+    /// receives the same reply. The cache for each device holds the latest reply and a few earlier
+    /// replies. The cache has a separate quota for `PlanDownlink` replies, so planning downlinks
+    /// never evicts an uplink reply or a join reply.
     pub(super) fn answered(&mut self, request: RequestId, reply: &Reply) {
         if let Some(before) = self.last_reply.replace((request, reply.clone())) {
             let earlier = self.earlier_replies.take();

@@ -1,8 +1,9 @@
-//! Keeps the wills of connected MQTT clients, and publishes each will at most once.
+//! Stores the will messages of connected MQTT clients, and publishes each will at most once.
 //!
-//! Several nodes can ask for the same will: the client's node, the node to which the client
-//! connects next, and the leader. The first command removes the will, so the others find nothing.
-//! Source: MQTT 5.0 §3.1.2.5, §3.1.3.2.2.
+//! Up to three nodes might ask the cluster to publish one will message: the client's node, the node
+//! that the client reconnects to, and the leader. The first request to be committed publishes the
+//! will message and then removes it from the replicated state. Later requests have no effect,
+//! because the will message has already been deleted. Source: MQTT 5.0 §3.1.2.5, §3.1.3.2.2.
 
 use std::sync::Arc;
 
@@ -14,12 +15,12 @@ use crate::limits::{BROKER_LEVEL, WILL_BYTES_MAX, WILLS_MAX};
 use crate::{MqttAction, MqttMessage, MqttWill, Refusal, Reply, Stamp, State, client_id_in};
 
 impl State {
-    /// The will of the client with this session name.
+    /// Returns the will message that is stored under the given MQTT session name.
     pub fn will(&self, client_id: &str) -> Option<&MqttWill> {
         self.wills.get(client_id).map(AsRef::as_ref)
     }
 
-    /// All wills in the order of their session names.
+    /// Returns all stored wills, ordered by session name.
     pub fn wills(&self) -> impl Iterator<Item = &MqttWill> {
         self.wills.values().map(AsRef::as_ref)
     }
@@ -51,7 +52,8 @@ impl State {
                 applied,
             )?;
         }
-        // Above the limits, only the client's node knows the will.
+        // If there is no room under `WILLS_MAX` or `WILL_BYTES_MAX`, the will message is not
+        // replicated. Only the client's node then stores it.
         let bytes = self.index.will_bytes + will.message.weight();
         if self.wills.len() < WILLS_MAX && bytes <= WILL_BYTES_MAX {
             self.index.will_bytes = bytes;
@@ -82,7 +84,8 @@ impl State {
             return Ok(Reply::Done);
         }
         let after = |secs: u32| self.time().saturating_add(Duration::from_secs(secs.into()));
-        // Subscribers get the will even if there is no room to retain it.
+        // Subscribers receive the will even if the limits on retained messages prevent it from
+        // being retained.
         let retain = will.message.retain && self.check_retained(&will.message).is_ok();
         let expires_at = will.expiry_s.map(after);
         let message = MqttMessage { expires_at, retain, ..will.message.clone() };

@@ -5,14 +5,14 @@ use minicbor::{Decode, Encode};
 
 use crate::Id;
 
-/// The hash with which a password or secret is checked. The password itself is not stored.
+/// The hash used to verify a password or secret. The password itself is not stored.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub enum PasswordHash {
     /// An argon2id hash in PHC string format, for a password that a person has chosen.
     #[n(0)]
     Phc(#[n(0)] String),
-    /// SHA-256 of a secret that the server has generated. A generated secret has at least 128
-    /// random bits.
+    /// The SHA-256 hash of a server-generated secret. A generated secret has at least 128 random
+    /// bits.
     #[n(1)]
     Sha256(
         #[n(0)]
@@ -49,19 +49,20 @@ pub struct User {
     /// Hash of the user's password.
     #[n(5)]
     pub password: PasswordHash,
-    /// A number that rises when the user's password changes, or when the user is activated or
-    /// deactivated. A login token with a lower generation number is invalid.
+    /// A counter that is incremented when the user's password changes, or when the user is
+    /// activated or deactivated. Incrementing the counter invalidates all login tokens that were
+    /// previously issued to the user.
     #[n(6)]
     pub generation: u32,
     /// When the user was created.
     #[n(7)]
     pub created_at: WallTime,
-    /// When the user was last changed.
+    /// The time of the last change to the user.
     #[n(8)]
     pub updated_at: WallTime,
 }
 
-/// A token with which a program uses the API.
+/// A token that a program uses to access the API.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ApiKey {
     /// The key's identifier, which is part of the token.
@@ -73,10 +74,11 @@ pub struct ApiKey {
     /// Whether the key has every right in every tenant.
     #[n(2)]
     pub is_admin: bool,
-    /// The tenant that the key administers; `None` if the key is for all tenants (`is_admin`).
+    /// The tenant that this API key can manage. `None` means that the API key is valid for all
+    /// tenants (`is_admin`).
     #[n(3)]
     pub tenant_id: Option<Id>,
-    /// Whether the key can only read.
+    /// Whether the key is read-only.
     #[n(4)]
     pub is_read_only: bool,
     /// Hash of the token's secret part.
@@ -87,34 +89,35 @@ pub struct ApiKey {
     pub created_at: WallTime,
 }
 
-/// The topics that an MQTT account can see.
+/// The set of topics that an MQTT account is allowed to access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum MqttScope {
     /// Every topic of every tenant.
     #[n(0)]
     All,
-    /// The topics of the tenant's applications.
+    /// The topics of all applications that belong to one tenant.
     #[n(1)]
     Tenant(#[n(0)] Id),
     /// The topics of one application.
     #[n(2)]
     Application(#[n(0)] Id),
-    /// No topics, except those that the account's rules allow. This scope needs feature level 8.
+    /// The account can access only the topics that its rules explicitly allow. This variant
+    /// requires feature level 8.
     #[n(3)]
     Nothing,
 }
 
-/// An account with which MQTT clients log in.
+/// An account that MQTT clients use to log in.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MqttAccount {
-    /// User name, unique over all MQTT accounts.
+    /// User name, unique across all MQTT accounts.
     #[n(0)]
     pub name: String,
-    /// The topics that the account can see.
+    /// The set of topics that the account is allowed to access.
     #[n(1)]
     pub scope: MqttScope,
-    /// Whether the account can publish on the topics of its scope, for example `command/down`.
-    /// Every account can subscribe to the topics of its scope.
+    /// Whether the account is allowed to publish to the topics in its scope, for example
+    /// `command/down`. The `can_publish` flag has no effect on subscribing.
     #[n(2)]
     pub can_publish: bool,
     /// Hash of the account's password.
@@ -123,8 +126,10 @@ pub struct MqttAccount {
     /// When the account was created.
     #[n(4)]
     pub created_at: WallTime,
-    /// Rules that take precedence over the scope; `None` if there are none. Rules need feature
-    /// level 8.
+    /// Rules that allow or deny access to specific topics. If one of these rules matches a topic,
+    /// that rule overrides the account's `scope` field. The value is `None` if the account has no
+    /// rules. An MQTT account can have access rules only if the cluster is at feature level 8 or
+    /// higher.
     #[n(5)]
     pub rules: Option<Vec<crate::MqttRule>>,
 }

@@ -21,8 +21,8 @@ pub struct Application {
     /// Description in free text.
     #[n(3)]
     pub description: String,
-    /// Names and values that people attach to the application, and that every event of its devices
-    /// contains.
+    /// User-defined key-value pairs. These tags are included in every event from the application's
+    /// devices.
     #[n(4)]
     pub tags: Tags,
     /// When the application was created.

@@ -31,16 +31,17 @@ pub struct Device {
     /// The JoinEUI that the device's join-requests must contain; `None` if any JoinEUI is accepted.
     #[n(5)]
     pub join_eui: Option<JoinEui>,
-    /// Whether to accept frames of an ABP device that restarts its frame counter.
+    /// Whether to accept uplinks from an ABP device that has reset its frame counter.
     #[n(6)]
     pub skip_f_cnt_check: bool,
     /// Whether the server ignores the device's frames.
     #[n(7)]
     pub is_disabled: bool,
-    /// Names and values for integrations; events do not contain them.
+    /// Key-value pairs for use by integrations. Unlike tags, these pairs are not included in the
+    /// device's events.
     #[n(8)]
     pub variables: Tags,
-    /// Names and values that every event of the device contains.
+    /// Key-value pairs that are included in every event of the device.
     #[n(9)]
     pub tags: Tags,
     /// Root keys; `None` for a device without them, such as an ABP device.
@@ -49,10 +50,12 @@ pub struct Device {
     /// The session in use.
     #[n(11)]
     pub session: Option<DeviceSession>,
-    /// The session from the last accepted join-request, until its first uplink arrives.
+    /// The session created by the last accepted join-request. The session remains pending until its
+    /// first uplink arrives.
     #[n(12)]
     pub pending_session: Option<DeviceSession>,
-    /// The session epoch of the device's newest activation.
+    /// The number that identifies the device's most recent session. This number, called the epoch,
+    /// increases each time the device is activated.
     #[n(13)]
     pub last_epoch: SessionEpoch,
     /// The downlink queue, oldest item first.
@@ -61,12 +64,12 @@ pub struct Device {
     /// The status that the device last reported.
     #[n(15)]
     pub status: Option<DeviceStatus>,
-    /// When the server last received a frame of the device. If a new frame has an earlier time,
-    /// this value stays unchanged.
+    /// When the server last received a frame from the device. A frame that is processed out of
+    /// order does not move this timestamp backwards.
     #[n(16)]
     pub last_seen_at: Option<WallTime>,
-    /// The log's last answer about a frame of this device. A retry of the same request gets the
-    /// recorded answer again.
+    /// The cached reply to the most recent uplink, join or downlink command for this device. A
+    /// retry of the same request receives this cached reply.
     #[n(17)]
     pub last_reply: Option<(RequestId, Reply)>,
     /// The node that proposed the device's last accepted uplink.
@@ -78,21 +81,23 @@ pub struct Device {
     /// When an operator last changed the device.
     #[n(20)]
     pub updated_at: WallTime,
-    /// Earlier answers, for late retries. The latest answer is in `last_reply`.
+    /// Older replies from the state machine, kept in case a retried request arrives late. The most
+    /// recent reply is stored in `last_reply`.
     #[n(21)]
     pub earlier_replies: Option<EarlierReplies>,
     /// The JoinEUI of the device's last accepted join-request, for display only.
     #[n(22)]
     pub last_join_eui: Option<JoinEui>,
-    /// The last sessions that have ended, oldest first; `None` if there are none.
+    /// The device's last few past sessions, oldest first; `None` if there are none.
     #[n(23)]
     pub ended_sessions: Option<Vec<EndedSession>>,
 }
 
-/// Root keys of a device, and the nonces that were used with them.
+/// A device's root keys, and the nonces that have been used with these keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeviceKeys {
-    /// The AppKey of LoRaWAN 1.0.x, which the API calls `nwkKey`, or the NwkKey of LoRaWAN 1.1.
+    /// In LoRaWAN 1.1, this key is the NwkKey. In LoRaWAN 1.0.x, this field holds the AppKey,
+    /// although the API still uses the name `nwkKey`.
     #[n(0)]
     pub nwk_key: Sealed,
     /// The AppKey of LoRaWAN 1.1.
@@ -101,8 +106,8 @@ pub struct DeviceKeys {
     /// The next JoinNonce, which never decreases.
     #[n(2)]
     pub next_join_nonce: JoinNonce,
-    /// The used DevNonces, sorted by JoinEUI. The list of DevNonces is short, because nearly every
-    /// device uses only one JoinEUI.
+    /// The used DevNonces, grouped and sorted by JoinEUI. Nearly every device uses only one
+    /// JoinEUI, so the vector usually has a single element.
     #[n(3)]
     pub dev_nonces: Vec<UsedNonces>,
 }
@@ -113,8 +118,8 @@ pub struct UsedNonces {
     /// The JoinEUI that the join-requests contained.
     #[n(0)]
     pub join_eui: JoinEui,
-    /// The used DevNonces in ascending order. For LoRaWAN 1.0.4 and later, the list contains only
-    /// the highest DevNonce.
+    /// The used DevNonces in ascending order. In LoRaWAN 1.0.4 and later, DevNonces must increase,
+    /// so only the highest one is stored.
     #[n(1)]
     pub nonces: Vec<DevNonce>,
 }
@@ -126,7 +131,7 @@ impl DeviceKeys {
         at.ok().and_then(|at| self.dev_nonces.get(at)).map_or(&[], |used| &used.nonces)
     }
 
-    /// Whether the log would refuse a join-request with this DevNonce.
+    /// Whether the state machine would reject a join-request with this DevNonce.
     pub fn is_nonce_used(&self, version: MacVersion, join_eui: JoinEui, nonce: DevNonce) -> bool {
         let used = self.nonces_of(join_eui);
         if version.dev_nonce_rises() {
@@ -163,45 +168,46 @@ impl DeviceKeys {
 /// Battery and signal status from the device's DevStatusAns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeviceStatus {
-    /// 0 for external power, 1..=254 for the charge of the battery, 255 for unknown.
+    /// Battery level: 0 means external power, 1..=254 is the charge level, and 255 means unknown.
     #[n(0)]
     pub battery: u8,
     /// Demodulation margin in dB, -32..=31.
     #[n(1)]
     pub margin_db: i8,
-    /// When the device reported this status.
+    /// The time at which the device reported this status.
     #[n(2)]
     pub at: WallTime,
 }
 
-/// The state of an item in a device's downlink queue. There is no state for a finished item,
-/// because it is removed from the queue.
+/// The state of an item in a device's downlink queue. There is no "finished" state, because
+/// finished items are removed from the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ItemState {
-    /// The item waits in the queue and is not yet assigned to a downlink.
+    /// The item is waiting in the queue and has not been selected for transmission yet.
     #[n(0)]
     Queued,
-    /// The log has assigned the item to a downlink. An assigned item can no longer be cancelled. An
-    /// unconfirmed item is assigned to one downlink only.
+    /// The cluster has selected this queued downlink for transmission. A queue item can no longer
+    /// be cancelled after it has been selected for transmission. An unconfirmed downlink is never
+    /// selected for transmission a second time.
     #[n(1)]
     HandedOut,
-    /// The item was assigned to the downlink with this frame counter, and waits for the device's
-    /// acknowledgement.
+    /// The item was selected for transmission as a confirmed downlink, and the device's
+    /// acknowledgement is still outstanding.
     #[n(2)]
     AwaitsAck {
         /// The downlink's frame counter.
         #[n(0)]
         f_cnt_down: u32,
-        /// When the item was assigned to the downlink.
+        /// The time at which the queue item was selected for transmission.
         #[n(1)]
         since: WallTime,
     },
 }
 
-/// One downlink that an application asked for.
+/// A downlink that an application has queued.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct QueueItem {
-    /// The item's identifier, which `ack` and `txack` events contain.
+    /// The item's identifier, which appears in `ack` and `txack` events.
     #[n(0)]
     pub id: Id,
     /// FPort, 1..=223.
@@ -214,14 +220,14 @@ pub struct QueueItem {
     #[n(3)]
     #[cbor(with = "mac::cbor_bytes")]
     pub data: Bytes,
-    /// The downlink frame counter with which the application has encrypted the payload; `None` for
-    /// plaintext.
+    /// The downlink frame counter that the application used to encrypt the payload; `None` if the
+    /// payload is plaintext.
     #[n(4)]
     pub encrypted_f_cnt: Option<u32>,
     /// The time after which the item is no longer sent.
     #[n(5)]
     pub expires_at: Option<WallTime>,
-    /// The state of the item.
+    /// How far the delivery of this queue item has progressed.
     #[n(6)]
     pub state: ItemState,
     /// When the item was queued.

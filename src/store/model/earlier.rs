@@ -1,19 +1,21 @@
-//! Keeps earlier answers of the log about a device's frames, so that late retries get the same
-//! answer. The newest answer is in `Device::last_reply`.
+//! A per-device cache of replies, which lets a late retry receive the same reply as the original
+//! request. The cache holds the state machine's replies to uplink, join and downlink commands. The
+//! reply to the device's most recent command is stored separately, in `Device::last_reply`.
 
 use mac::RequestId;
 use minicbor::{Decode, Decoder, Encode};
 
 use crate::{Reply, codec};
 
-/// Maximum number of recorded answers of each kind for one device, including the newest answer.
-/// There are two kinds of answers: answers to `PlanDownlink`, and answers about uplinks and joins.
-/// An answer to `PlanDownlink` therefore never displaces an answer about an uplink or a join.
+/// Maximum number of `PlanDownlink` replies that are cached per device, including the newest reply.
+/// Uplink, join and other replies share a separate quota of the same size. Because the quotas are
+/// separate, a burst of `PlanDownlink` replies cannot push an uplink reply or a join reply out of
+/// the cache.
 const KEPT_OF_KIND: usize = 2;
 
-/// Earlier answers with their request identifiers, newest first. The answers are stored in encoded
-/// form, which needs a twentieth of the memory of the decoded values. Saving memory matters here,
-/// because nearly every device has a list of earlier answers.
+/// The older entries in a device's reply cache. Each reply is stored with its request identifier,
+/// newest first. The replies are stored in encoded form, which uses one twentieth as much memory as
+/// the decoded values. Saving memory matters here, because nearly every device has cached replies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct EarlierReplies(
@@ -23,20 +25,24 @@ pub struct EarlierReplies(
 );
 
 impl EarlierReplies {
-    /// Returns the recorded answer to `request`.
+    /// Returns the cached reply to `request`.
     pub fn find(&self, request: RequestId) -> Option<Reply> {
         self.iter().find(|(asked, _)| *asked == request).map(|(_, reply)| reply)
     }
 
-    /// Returns the earlier answers with their request identifiers, newest first.
+    /// Returns the cached replies with their request identifiers, newest first.
     pub fn iter(&self) -> impl Iterator<Item = (RequestId, Reply)> + '_ {
         let mut decoder = Decoder::new(&self.0);
         core::iter::from_fn(move || decoder.decode().ok())
     }
 
-    /// Adds `before` to the earlier answers, because `newest` has replaced it. Keeps at most
-    /// `KEPT_OF_KIND` answers of each kind, including `newest`, and drops older ones. Returns
-    /// `None` if the resulting list is empty.
+    /// Adds a reply (`before`) to the device's cache of older replies. Call this function when
+    /// `newest` replaces `before` in `Device::last_reply`. The cache holds at most `KEPT_OF_KIND`
+    /// replies to `PlanDownlink` commands, and the same number of other replies. A new
+    /// `PlanDownlink` reply can evict only the oldest `PlanDownlink` reply. Other replies likewise
+    /// evict only each other, oldest first. The cache's size limits also count the most recent
+    /// reply, although that reply is stored separately. Returns `None` if the resulting list is
+    /// empty.
     pub(crate) fn with(
         newest: &Reply,
         before: (RequestId, Reply),

@@ -1,5 +1,6 @@
-//! Remembers the last sessions of a device that have ended. A frame of such a session can still
-//! wait at a node that was cut off when the device joined again.
+//! Remembers a device's most recently ended sessions. During a network partition, an isolated node
+//! buffers the uplinks that it receives. By the time the partition heals, the device might have
+//! rejoined. The cluster then needs the device's old session to accept the buffered uplinks.
 
 use lorawan::DevAddr;
 use mac::transition::{fill_gap, note_gap};
@@ -8,35 +9,40 @@ use minicbor::{Decode, Encode};
 
 use crate::model::Device;
 
-/// Maximum number of remembered sessions for one device.
+/// Maximum number of ended sessions that are remembered per device.
 const ENDED_MAX: usize = 4;
 
-/// The position of the log when it decides about a frame.
+/// Tracks Raft log progress, so that the cluster can tell when to stop waiting for a delayed
+/// uplink. If a device's frame counter skips a value, an uplink is missing. The cluster remembers
+/// the skipped frame counter until the missing uplink can no longer arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Moment {
-    /// Index of the log entry that is applied.
+    /// Index of the log entry that is currently being applied.
     pub(crate) index: u64,
-    /// Every member has reported that none of its frames from the time up to this index waits.
+    /// Every uplink that is still pending arrived after the Raft log entry with this index. A
+    /// member reports its last applied log index whenever all of its uplinks have been committed.
+    /// This field is the lowest log index among the members' latest reports.
     pub(crate) settled: u64,
 }
 
-/// An ended session, without its keys. A node that has kept a frame has also kept its decrypted
-/// content.
+/// An ended session, without its keys. A buffered uplink already includes its decrypted payload, so
+/// the cluster can accept it without the session keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EndedSession {
-    /// Epoch of the session.
+    /// The number that identifies this session among all sessions of the device.
     #[n(0)]
     pub epoch: SessionEpoch,
-    /// The device's address in the session.
+    /// The device's DevAddr in this session.
     #[n(1)]
     pub dev_addr: DevAddr,
-    /// Counter of the last accepted uplink; `None` if there was none.
+    /// Frame counter of the last accepted uplink; `None` if no uplink was accepted.
     #[n(2)]
     pub last: Option<u32>,
-    /// The gaps below the last accepted uplink.
+    /// Ranges of uplink frame counters that this session skipped, all lower than `last`. If an
+    /// uplink with a skipped frame counter arrives late, the cluster can still accept it.
     #[n(3)]
     pub gaps: Option<Vec<Gap>>,
-    /// Index of the log entry that has ended the session.
+    /// Index of the log entry that ended the session.
     #[n(4)]
     pub ended: u64,
 }
@@ -52,7 +58,8 @@ impl EndedSession {
         }
     }
 
-    /// Accepts a late frame of this session. Returns false if the log has accepted it before.
+    /// Marks the frame counter of a late uplink as used. Returns false if an uplink with this frame
+    /// counter has already been accepted.
     pub(crate) fn accept(&mut self, f_cnt: u32, moment: Moment) -> bool {
         if self.last.is_some_and(|last| f_cnt <= last) {
             return fill_gap(&mut self.gaps, f_cnt, moment.settled);
@@ -66,7 +73,10 @@ impl EndedSession {
 impl Device {
     /// Remembers a session that has ended.
     ///
-    /// * `moment`: `None` below the feature level at which the log accepts late frames.
+    /// * `moment`: the log progress reported by `State::moment`. This method also forgets each
+    ///   older session whose buffered uplinks have all been committed. If `moment` is `None`, this
+    ///   method does nothing. Pass `None` if the cluster does not support delayed uplinks yet
+    ///   (feature level below `LATE_LEVEL`).
     pub(crate) fn remember_ended(&mut self, ended: Option<EndedSession>, moment: Option<Moment>) {
         let (Some(ended), Some(moment)) = (ended, moment) else { return };
         let mut all = self.ended_sessions.take().unwrap_or_default();
@@ -77,7 +87,8 @@ impl Device {
         self.ended_sessions = Some(all);
     }
 
-    /// Remembers the current and the pending session, because an operator ends them.
+    /// Adds the current session and the pending session to the device's list of ended sessions.
+    /// Call this when an operator's command ends all of the device's sessions.
     pub(crate) fn remember_sessions(&mut self, moment: Option<Moment>) {
         let Some(now) = moment else { return };
         let sessions = [&self.session, &self.pending_session].map(Option::as_ref);

@@ -7,8 +7,8 @@ use minicbor::{Decode, Encode};
 use super::Tags;
 use crate::Id;
 
-/// A geographic position. Degrees and metres are encoded as the bits of IEEE 754 numbers, so that
-/// equal states have equal bytes.
+/// A geographic position. Each coordinate is encoded as its exact IEEE 754 bit pattern, so every
+/// node encodes a location as the same bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Encode, Decode)]
 pub struct Location {
     /// Degrees north, -90..=90.
@@ -44,10 +44,10 @@ pub struct Gateway {
     /// Position of the gateway.
     #[n(4)]
     pub location: Location,
-    /// Names and values that people attach to the gateway.
+    /// Key-value pairs that users attach to the gateway.
     #[n(5)]
     pub tags: Tags,
-    /// Names and values that the gateway itself reports.
+    /// Key-value pairs that the gateway itself reports.
     #[n(6)]
     pub metadata: Tags,
     /// Expected time between two status reports of the gateway, in seconds.
@@ -61,7 +61,7 @@ pub struct Gateway {
     /// maximum EIRP.
     #[n(9)]
     pub max_eirp_dbm: Option<i8>,
-    /// Number of the RF chain that sends downlinks; `None` for chain 0. ChirpStack's API has no
+    /// Index of the RF chain that sends downlinks; `None` for chain 0. ChirpStack's API has no
     /// field for the RF chain.
     #[n(10)]
     pub downlink_rf_chain: Option<u8>,

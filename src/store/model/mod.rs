@@ -1,6 +1,6 @@
-//! The registry: tenants, accounts, devices, gateways, and what belongs to them. Fields have the
-//! names and meanings of ChirpStack's REST API, so that its clients also work with Tern. The
-//! comment of a field says if ChirpStack's API does not have it.
+//! The registry: tenants, accounts, devices, gateways, and their associated data. Field names and
+//! meanings follow ChirpStack's REST API, so that ChirpStack clients also work with Tern. If a
+//! field does not exist in ChirpStack's API, the field's comment says so.
 
 mod account;
 mod application;
@@ -23,5 +23,5 @@ pub use gateway::{Gateway, Location};
 pub use profile::{DeviceProfile, KeptSettings};
 pub use tenant::{Tenant, TenantUser};
 
-/// Names and values that people attach to an object.
+/// Key-value pairs that users attach to an object.
 pub type Tags = BTreeMap<String, String>;

@@ -27,7 +27,8 @@ pub struct DeviceProfile {
     /// The LoRaWAN settings.
     #[n(4)]
     pub mac: MacProfile,
-    /// Revision of the regional parameters in the API's spelling (`A`, `B`, `RP002_1_0_0`..).
+    /// The revision of the LoRaWAN Regional Parameters. The value is spelled as in the API, for
+    /// example `A`, `B` or `RP002_1_0_0`.
     #[n(5)]
     pub reg_params_revision: String,
     /// Expected time between two uplinks in seconds, for display only.
@@ -36,7 +37,7 @@ pub struct DeviceProfile {
     /// Whether the device's downlink queue is emptied when the device activates.
     #[n(7)]
     pub flush_queue_on_activate: bool,
-    /// Names and values that every event of a device with this profile contains.
+    /// Key-value pairs that are added to the events of every device that uses this profile.
     #[n(8)]
     pub tags: Tags,
     /// When the profile was created.
@@ -45,12 +46,13 @@ pub struct DeviceProfile {
     /// When the profile was last changed.
     #[n(10)]
     pub updated_at: WallTime,
-    /// Settings that Tern stores but does not use; `None` if the feature level is below 3.
+    /// Settings that Tern stores but does not use. This field is `None` until the cluster is
+    /// upgraded to feature level 3.
     #[n(11)]
     pub kept: Option<KeptSettings>,
 }
 
-/// Settings of ChirpStack's API that Tern stores and returns unchanged.
+/// ChirpStack-specific settings. Tern stores them and returns them unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct KeptSettings {
     /// ChirpStack's setting `regionConfigId`, which names a region configuration. The channels are

@@ -28,13 +28,15 @@ pub struct Tenant {
     /// Maximum number of devices; 0 means no limit.
     #[n(5)]
     pub max_device_count: u32,
-    /// Whether uplinks from the tenant's gateways are hidden from other tenants.
+    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways. This
+    /// setting is stored but not enforced yet.
     #[n(6)]
     pub private_gateways_up: bool,
-    /// Whether the tenant's gateways refuse to send downlinks for other tenants' devices.
+    /// Whether other tenants are barred from sending downlinks through this tenant's gateways. This
+    /// setting is stored but not enforced yet.
     #[n(7)]
     pub private_gateways_down: bool,
-    /// Names and values that people attach to the tenant.
+    /// Key-value pairs that users attach to the tenant.
     #[n(8)]
     pub tags: Tags,
     /// When the tenant was created.
@@ -45,22 +47,23 @@ pub struct Tenant {
     pub updated_at: WallTime,
 }
 
-/// The rights that a user has in one tenant. A user with none of the three rights can only read.
+/// The rights that a user has in one tenant. A user who has none of the admin flags has read-only
+/// access to the tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct TenantUser {
-    /// Whether the user can change everything within the tenant.
+    /// Whether the user is allowed to manage everything within the tenant.
     #[n(0)]
     pub is_admin: bool,
-    /// Whether the user can change devices, applications and device profiles.
+    /// Whether the user is allowed to manage devices, applications and device profiles.
     #[n(1)]
     pub is_device_admin: bool,
-    /// Whether the user can change gateways.
+    /// Whether the user is allowed to manage the tenant's gateways.
     #[n(2)]
     pub is_gateway_admin: bool,
     /// When the user was added to the tenant.
     #[n(3)]
     pub created_at: WallTime,
-    /// When the rights were last changed.
+    /// The time of the last change to the user's rights in the tenant.
     #[n(4)]
     pub updated_at: WallTime,
 }

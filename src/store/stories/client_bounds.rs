@@ -1,6 +1,6 @@
-//! Tests the limits on each persistent MQTT session, and the MQTT 5 properties that a session
-//! keeps. These limits and properties apply only at the feature level `SESSIONS_LEVEL` and above.
-//! Below `SESSIONS_LEVEL`, sessions behave as in older versions.
+//! Tests the per-session limits of persistent MQTT sessions, and the MQTT 5 properties that a
+//! session stores. Both features require the cluster to be upgraded to feature level
+//! `SESSIONS_LEVEL`. Until that upgrade, MQTT sessions behave as they do in older versions of Tern.
 
 use super::clients::*;
 use super::*;
@@ -121,9 +121,9 @@ fn a_client_may_change_how_long_its_session_lives_as_it_leaves() {
 #[test]
 fn what_is_new_in_the_encoding_is_left_out_where_it_is_not_used() {
     let place = Queued { pointer: Pointer::Event(5), qos: 1, marks: None };
-    // A queue entry without MQTT 5 properties has the encoding of older versions, which contains
-    // only the pointer and the QoS. The pointer to an event row is encoded as variant 0 with one
-    // number.
+    // If a queue entry has no MQTT 5 properties, it must encode to the same bytes as in older
+    // versions of Tern. Older versions encode a queue entry with only two fields, `pointer` and
+    // `qos`. `Pointer::Event` is encoded as variant 0 with a single integer field.
     let bytes = [0x82, 0x82, 0x00, 0x81, 0x05, 0x01];
     assert_eq!(minicbor::to_vec(&place).unwrap(), bytes);
     assert_eq!(minicbor::decode::<Queued>(&bytes).unwrap(), place);

@@ -1,4 +1,4 @@
-//! Tests persistent client sessions (ownership, queues and ends), and retained messages.
+//! Tests persistent MQTT sessions (ownership, queues and termination) and retained messages.
 
 use super::*;
 use crate::limits::{FEATURE_LEVEL, RETURN_LEVEL, SESSION_QUEUE_MAX, SUBSCRIPTIONS_MAX};
@@ -67,8 +67,9 @@ pub(super) fn message(topic: &str, payload: &[u8], qos: u8, retain: bool) -> Mqt
     }
 }
 
-/// A cluster with three MQTT accounts: `all`, `tenant` and `app`. Each account is named after its
-/// scope.
+/// A cluster with three MQTT accounts: `all`, `tenant` and `app`. The `all` account can access
+/// every topic. The `tenant` account is limited to one tenant, and the `app` account to one
+/// application.
 pub(super) fn with_accounts() -> Log {
     let mut log = Log::with_session();
     log.done(Command::PutMqttAccount(create(account("all", MqttScope::All))));

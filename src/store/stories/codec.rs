@@ -65,7 +65,7 @@ fn samples() -> Vec<Command> {
 }
 
 /// If an encoding in this table changed, running nodes could no longer read their log. To extend a
-/// command, add a field with a new number.
+/// command, add a field and give it a CBOR index that has never been used.
 #[test]
 fn the_bytes_of_the_log_stay_as_they_are() {
     let golden = [
@@ -206,8 +206,9 @@ fn lengths_that_are_only_told_are_not_believed() {
     }
     let nested = [&[1_u8][..], &[0x81; 100_000]].concat();
     assert!(decode_entry(&nested).is_err());
-    // An unknown field contains 100,000 nested arrays, which a lenient decoder would walk through
-    // to skip the field.
+    // The input has an unknown field with 100,000 nested arrays. A decoder that tried to skip
+    // unknown fields would have to walk through all 100,000 nesting levels. Tern's decoder must
+    // reject the unknown field rather than skip it.
     let skipped = [&[1, 0x84, 0, 0, 0x80][..], &[0x81; 100_000]].concat();
     assert!(decode_entry(&skipped).is_err());
 }

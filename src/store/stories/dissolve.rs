@@ -1,4 +1,5 @@
-//! Tests the end of an empty cluster that joins another one.
+//! Tests for the `Dissolve` command. The command shuts down a cluster so that its nodes can join
+//! another cluster. It succeeds only if the cluster holds no user data.
 
 use super::*;
 

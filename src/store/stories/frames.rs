@@ -1,5 +1,5 @@
-//! Tests data frames: each frame is accepted once, a retry gets the same answer, and each downlink
-//! item is sent once.
+//! Tests data frames: each uplink is accepted only once, a retried request receives the same reply,
+//! and each queued downlink is sent only once.
 
 use lorawan::{GatewayEui, TxStatus};
 use mac::{HandedOut, JoinReply, PlanReply, RecordTxAck, UplinkReply};
@@ -103,7 +103,8 @@ fn an_up_row_is_frozen_and_its_identifier_computed() {
     assert_eq!((row.device.tags.clone(), row.device.region.as_str()), (tagged("cellar"), "eu868"));
     let topic = format!("application/{APPLICATION}/device/0202030405060708/event/up");
     assert_eq!((row.topic(), row.sequence, row.time), (topic, 1, wall(0)));
-    // If another node proposes the same frame later, its event gets the same identifier.
+    // An uplink always receives the same event identifier, even if a different node submits it at a
+    // different time.
     twin.now = 100;
     let there = twin.ask(accept(AcceptUplink { home: NodeId(2), ..uplink(8) })).1.rows.remove(0);
     assert_eq!(there.id, row.id);
@@ -145,8 +146,9 @@ fn a_reset_of_the_counter_begins_an_epoch_and_keeps_downlink_numbers() {
     assert!(grant.unwrap().lo >= 5);
     assert_eq!(log.device().last_epoch, SessionEpoch(2));
     assert_eq!(kinds(&applied), ["up"]);
-    // The first frame has reset the counter and started a new session epoch. The same frame now
-    // counts as a new uplink.
+    // The device has reset its frame counter, so the server has started a second session (epoch 2).
+    // Both sessions contain an uplink with frame counter 8, and the two uplinks must get different
+    // event identifiers.
     let second = AcceptUplink { session_epoch: SessionEpoch(2), ..uplink(8) };
     let rows = log.ask(accept(second)).1.rows;
     assert_ne!(rows[0].id, first.id);
@@ -173,12 +175,14 @@ fn the_same_bytes_after_a_reset_are_another_reading_once_no_repeat_can_come() {
     assert_eq!((*session_epoch, log.device().last_epoch), (SessionEpoch(2), SessionEpoch(2)));
     assert!(log.session().n_f_cnt_down.next >= next, "the keys are the same");
     assert_ne!(applied.rows[0].id, first.id);
-    // A late proposal with the old session epoch counts as a repeated frame. The flag `starts_anew`
-    // makes no difference.
+    // A slow node might propose the same uplink again, without knowing that the device's session
+    // has changed in the meantime. The state machine must recognise that uplink as a duplicate.
+    // Even with the `starts_anew` flag set, a duplicate must not be mistaken for a frame counter
+    // reset.
     log.pass(100);
     assert!(is_repeat(&log.ask(anew(1, false)).0));
     assert!(is_repeat(&log.ask(accept(uplink(8))).0));
-    // A device can repeat a confirmed frame for up to 600 s.
+    // A device might keep retransmitting a confirmed uplink for up to 600 s.
     log.ask(anew(2, true));
     assert_eq!(log.session().epoch, SessionEpoch(2), "600 s have not passed");
     log.pass(500);
@@ -198,8 +202,8 @@ fn below_feature_level_3_the_same_bytes_stay_a_repeat() {
     log.pass(5_000);
     let anew = || accept(AcceptUplink { starts_anew: true, ..uplink(8) });
     assert!(matches!(verdict(&log.ask(anew()).0), UplinkReply::Duplicate { .. }));
-    // The state has no leader ticks for a frame that was accepted below feature level 3. If the
-    // leader ticks of a frame are unknown, the log measures the frame's age in state time.
+    // The stored uplink was accepted at feature level 2, which does not record monotonic
+    // timestamps. The state machine falls back to the wall clock to work out how old the uplink is.
     log.state.core.feature_level = 3;
     assert!(matches!(verdict(&log.ask(anew()).0), UplinkReply::Accepted { .. }));
 }
@@ -512,8 +516,10 @@ fn no_number_comes_again_when_a_session_is_imported_again() {
     log.done(import.clone());
     let third = grant(&mut log, 3);
     assert!(third.lo >= second.hi);
-    // A join that assigns the same address again restarts the downlink counters at 0. The state
-    // must keep the higher counters of the earlier session with the same address.
+    // An OTAA join starts the downlink frame counters at 0, even if the device keeps its DevAddr.
+    // The cluster must still remember the imported session's downlink frame counters. If the
+    // cluster forgot those counters, a second import of the same session would reuse them with the
+    // same keys.
     log.done(Command::Deactivate(DEVICE));
     log.done(keys());
     ask_join(&mut log, 1, 1);

@@ -1,4 +1,5 @@
-//! Tests the grants of downlink counter values, and the answers to late retries.
+//! Tests how the cluster reserves ranges of downlink frame counters for its nodes. Also tests that
+//! a command receives its original reply even when it is retried much later.
 
 use mac::{Grant, PlanReply, UplinkReply};
 
@@ -8,7 +9,9 @@ use crate::{Event, LogCode, LogLevel, codec};
 
 const OTHER: NodeId = NodeId(2);
 
-/// An uplink with the ADR bit, for which the log grants a range of downlink counter values.
+/// Builds an uplink with the ADR bit set. The cluster expects an ADR device to need many downlinks,
+/// so it reserves several downlink frame counters at a time. These tests need the cluster to
+/// reserve frame counters in batches.
 fn heard(f_cnt: u32, home: NodeId, cursor: Option<u32>) -> AcceptUplink {
     AcceptUplink { home, cursor, adr: true, ..uplink(f_cnt) }
 }
@@ -49,8 +52,8 @@ fn a_retry_hears_its_first_answer_whatever_came_between() {
     };
     assert_eq!(again(&mut log, won, accept(uplink(8))), first);
     assert_eq!(again(&mut log, plan, Command::PlanDownlink(ask(1))), handed);
-    // The log must still give the stored answers after the next uplink and many `PlanDownlink`
-    // commands.
+    // Submit another uplink, followed by many `PlanDownlink` commands. Retries of the earlier
+    // commands must still receive their cached replies.
     let second = log.ask_as(next, accept(uplink(9))).0;
     assert_eq!(again(&mut log, plan, Command::PlanDownlink(ask(1))), handed);
     for _ in 0..9 {
@@ -107,8 +110,8 @@ fn the_home_is_who_holds_the_numbers() {
     assert_eq!(log.state.home_of(DEVICE), None);
     assert_eq!(accepted(&mut log, heard(8, NODE, None)), range(NODE, 1, 5, 21));
     assert_eq!(log.state.home_of(DEVICE), Some(NODE));
-    // The home of the device moves to a second node, and later back to the first node. No downlink
-    // counter value is granted twice.
+    // A second node takes over sending the device's downlinks, and later the first node takes over
+    // again. The state machine must never reserve the same downlink frame counter twice.
     assert_eq!(planned(&mut log, NODE, Some(6)), range(NODE, 1, 6, 21));
     assert_eq!(planned(&mut log, OTHER, None), range(OTHER, 2, 21, 37));
     assert_eq!(log.state.home_of(DEVICE), Some(OTHER));
@@ -123,8 +126,9 @@ fn the_home_is_who_holds_the_numbers() {
     assert_eq!(log.session().n_f_cnt_down.skipped, Some(15 + 16 + 16));
     log.done(Command::Deactivate(DEVICE));
     assert_eq!(log.state.home_of(DEVICE), None);
-    // The new session has the same keys, so its downlink counter continues after the highest
-    // earlier value. Downlink counter values that no node has used count as skipped.
+    // A frame counter value must never be reused with the same keys. The new session has the same
+    // keys as the old session, so it must skip all the frame counters that the old session
+    // reserved. The counter values that were reserved but never used are recorded as skipped.
     log.done(activate(ADDRESS, 5));
     let counter = log.session().n_f_cnt_down;
     assert_eq!((counter.next, counter.skipped), (78, Some(73)));

@@ -1,4 +1,4 @@
-//! Tests shared subscriptions and wills in the log.
+//! Tests how the replicated state handles shared subscriptions and wills.
 
 use super::clients::{FOREVER, close, message, open, opened, subscribe, with_accounts};
 use super::*;
@@ -14,7 +14,8 @@ fn waiting<const N: usize>(log: &Log, clients: [&str; N]) -> [usize; N] {
     clients.map(|client| log.state.client_queue(client, 0).count())
 }
 
-/// Continues with the state that another node would read from a snapshot.
+/// Round-trips `log.state` through a snapshot, so that the rest of the test runs on the restored
+/// state.
 pub(super) fn through_a_snapshot(log: &mut Log) {
     let mut builder = SnapshotBuilder::new();
     log.state.snapshot().for_each(|piece| builder.feed(&piece).unwrap());

@@ -1,5 +1,5 @@
-//! Tests the import of many devices: it imports all devices or none, and has the same result as
-//! single commands.
+//! Tests bulk device imports. An import must be atomic, and must produce the same state as
+//! importing each device with separate commands.
 
 use super::*;
 use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX};
@@ -19,7 +19,8 @@ fn born(number: u16) -> ImportedDevice {
     with_keys(create(device(eui(number))))
 }
 
-/// An import that gives an existing device a new activation and new downlinks.
+/// Builds an `ImportedDevice` that overwrites an already registered device. Importing it replaces
+/// the device's session and queued downlinks.
 fn moved() -> ImportedDevice {
     let Command::Activate { session, .. } = activate(ADDRESS, 40) else { unreachable!() };
     let renamed = Device { name: "moved".into(), ..device(DEVICE) };
@@ -37,7 +38,9 @@ fn many_at_once_are_what_they_are_one_by_one() {
         one_by_one.done(command);
     }
     at_once.done(Command::ImportDevices(devices));
-    // The ended session contains the index of its last log entry, which differs.
+    // Exclude ended sessions from the comparison. The record of an ended session contains a Raft
+    // log index. A bulk import uses fewer log entries than separate commands do, so the two methods
+    // end the same session at different log indexes.
     for log in [&mut one_by_one, &mut at_once] {
         let ended = log.state.change_device(DEVICE, |device| device.ended_sessions.take());
         assert_eq!(ended.flatten().map(|sessions| sessions.len()), Some(1));

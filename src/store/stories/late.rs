@@ -1,4 +1,5 @@
-//! Tests frames that had to wait at a node while the log accepted newer frames of the same device.
+//! Tests how the cluster handles delayed uplinks. An uplink is called delayed if it waited in a
+//! node's buffer while the cluster accepted newer uplinks from the same device.
 
 use mac::{AcceptUplink, SessionEpoch, UplinkReply};
 
@@ -11,8 +12,8 @@ fn late(f_cnt: u32) -> AcceptUplink {
 }
 
 impl Log {
-    /// Returns whether the log accepts the frame, and checks that only an accepted frame writes an
-    /// event.
+    /// Returns whether the state machine accepts the uplink. Also asserts that an `up` event is
+    /// written only for an accepted uplink.
     fn takes(&mut self, frame: AcceptUplink) -> bool {
         let (f_cnt, is_late) = (frame.f_cnt, frame.late);
         let (reply, applied) = self.ask(accept(frame));
@@ -45,7 +46,8 @@ fn a_frame_that_had_to_wait_is_accepted_once_behind_newer_ones() {
     assert_eq!(log.ask(accept(late(12))).0, Reply::Uplink(UplinkReply::Duplicate { winner: NODE }));
     assert_eq!(log.session().uplink.last, Some(12));
     assert_eq!(log.session().n_f_cnt_down, granted, "a late frame changes no downlink counter");
-    // A late frame can also be the newest one of its device.
+    // The `late` flag says that the uplink waited in a buffer, not that it is out of order. A
+    // buffered uplink can have a higher frame counter than any accepted so far.
     assert!(log.takes(late(14)) && log.takes(late(11)) && log.takes(late(13)));
     assert_eq!(log.session().gaps, None);
 }
@@ -73,8 +75,8 @@ fn a_counter_that_started_anew_during_a_cut_goes_on_in_the_new_session() {
     log.done(Command::PutDevice(Box::new(change(device))));
     log.done(activate(ADDRESS, 5));
     assert!(log.takes(uplink(500)));
-    // The device restarts while its gateways reach only a node that is cut off. The node knows the
-    // old session alone.
+    // The device restarts while its gateways can reach only a node that is partitioned from the
+    // cluster. The partitioned node knows only about the device's old session.
     let anew = |f_cnt| AcceptUplink { starts_anew: true, ..late(f_cnt) };
     assert!(!log.takes(late(0)), "not marked as a restart");
     assert!(log.takes(anew(0)) && log.takes(anew(1)) && log.takes(anew(2)));
@@ -92,8 +94,10 @@ fn a_gap_stays_until_every_member_has_settled_it() {
     let before = log.index;
     assert!(log.takes(uplink(12)));
     let gap = log.index;
-    // The second member proposes its report, is cut off, and keeps frame 9. The log gets the report
-    // later. The report names the entry that the member had applied.
+    // The new member reports that it has no buffered uplinks (`Settled`). A network partition then
+    // isolates the member, which buffers the uplink with frame counter 9. The partition also delays
+    // the member's report. By the time the report is committed, the member's buffer is no longer
+    // empty. The report includes the member's position in the Raft log at the time of sending.
     log.settle(NODE.0, gap);
     log.settle(second.0, before);
     assert!(log.takes(late(9)));

@@ -1,5 +1,5 @@
-//! Tests the state through its public interface: log entries as input; replies, event rows and
-//! changes as output.
+//! Tests the state machine through its public interface. The tests apply log entries and check the
+//! output: replies, rows for the event log, and change notifications.
 
 mod client_bounds;
 mod clients;
@@ -42,7 +42,7 @@ const DEVICE: DevEui = DevEui::from_be_bytes([2, 2, 3, 4, 5, 6, 7, 8]);
 const JOIN_EUI: JoinEui = JoinEui::from_be_bytes([7; 8]);
 const ADDRESS: DevAddr = DevAddr::from_u32(0x0102_0304);
 
-/// Wall-clock time in the tests: `seconds` after a fixed date in 2026.
+/// Returns a wall-clock time for tests, which is a fixed date in 2026 plus `seconds`.
 fn wall(seconds: i64) -> WallTime {
     WallTime::from_unix_secs(1_790_000_000 + seconds)
 }
@@ -51,7 +51,7 @@ fn id(number: u8) -> Id {
     Id([number; 16])
 }
 
-/// A reception by the gateway with the EUI `last`.
+/// Builds the reception metadata for a test gateway. The gateway's EUI ends in the given byte.
 fn reception(last: u8) -> mac::Reception {
     mac::Reception {
         gateway: lorawan::GatewayEui::from_be_bytes([0, 0, 0, 0, 0, 0, 0, last]),
@@ -78,8 +78,8 @@ fn change<T>(value: T) -> Put<T> {
     Put { must_exist: Some(true), value }
 }
 
-/// A simulated log with a single node. The simulated log stamps its entries with the time, numbers
-/// them and applies them.
+/// A mock Raft log for a single node. The mock log gives each entry a timestamp and an index, and
+/// then applies the entry.
 #[derive(Clone, Default)]
 struct Log {
     state: State,
@@ -89,7 +89,7 @@ struct Log {
 }
 
 impl Log {
-    /// A cluster directly after its founding.
+    /// Returns a freshly founded cluster that contains only an administrator and a tenant.
     fn unused() -> Self {
         let mut log = Self::default();
         log.done(Command::Found {
@@ -104,7 +104,7 @@ impl Log {
         log
     }
 
-    /// A founded cluster with a tenant, an application and a profile.
+    /// A cluster with a tenant, an application and a device profile.
     fn founded() -> Self {
         let mut log = Self::unused();
         log.done(Command::PutApplication(create(application(APPLICATION, TENANT, "app"))));
@@ -112,15 +112,16 @@ impl Log {
         log
     }
 
-    /// A founded cluster with a device that is not activated.
+    /// A cluster with one device, which is not activated.
     fn with_device() -> Self {
         let mut log = Self::founded();
         log.done(Command::PutDevice(Box::new(create(device(DEVICE)))));
         log
     }
 
-    /// A founded cluster with an ABP device. The next uplink has the frame counter 8, and the next
-    /// downlink has the frame counter 5. The session epoch is 1.
+    /// A cluster with one activated ABP device. The device's next uplink frame counter is 8, and
+    /// its next downlink frame counter is 5. This is the device's first session, so the session
+    /// number (epoch) is 1.
     fn with_session() -> Self {
         let mut log = Self::with_device();
         log.done(activate(ADDRESS, 5));
@@ -140,7 +141,8 @@ impl Log {
         self.state.apply(self.index, &entry).unwrap()
     }
 
-    /// Advances the leader's clocks.
+    /// Simulates the passing of `seconds` by applying empty log entries. Both the wall clock and
+    /// the monotonic clock advance.
     fn pass(&mut self, seconds: u64) -> Applied {
         let mut left = seconds;
         let mut all = Applied::default();
@@ -191,7 +193,8 @@ impl Log {
     }
 }
 
-/// Checks that two states are equal, apart from log index, state time and recorded answers.
+/// Asserts that two states are equal, ignoring the applied log index, the wall-clock time and the
+/// cached replies.
 fn assert_same_but_for_the_log(before: &State, after: &State) {
     let mut before = before.clone();
     before.core.applied = after.core.applied;

@@ -1,5 +1,5 @@
-//! Tests with random logs that all nodes compute the same state, and that no command takes effect
-//! twice.
+//! Property tests that apply randomly generated logs. The tests check that all nodes compute the
+//! same state and that no command takes effect twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ fn eui(number: u8) -> DevEui {
 }
 
 fn address(number: u8) -> DevAddr {
-    // Each pair of devices shares a DevAddr.
+    // Devices 0 and 1 deliberately share a DevAddr.
     DevAddr::from_u32(u32::from(number / 2))
 }
 
@@ -63,7 +63,7 @@ enum Step {
     Open(u8, bool),
     Publish(u8),
     Account,
-    /// The last command is proposed again with the same request identifier.
+    /// Repeats the previous step's command with the same request identifier.
     Retry,
 }
 
@@ -171,8 +171,9 @@ fn command(step: &Step) -> Option<Command> {
                 session_epoch: epoch(number),
                 digest: Digest([bytes; 16]),
                 ack,
-                // The log grants ranges of downlink counter values for devices with ADR, and single
-                // values for the others.
+                // The state machine reserves downlink frame counters in ranges if a device sets the
+                // ADR bit, and one at a time otherwise. Device 0 leaves the ADR bit clear and the
+                // other devices set it, so the test covers both cases.
                 adr: device > 0,
                 home: NodeId(home.into()),
                 cursor,
@@ -253,8 +254,8 @@ fn entries(steps: &[Step]) -> Vec<Entry> {
     entries
 }
 
-/// Identifiers, counter values and answers that the test has already seen. No identifier or counter
-/// value may occur twice.
+/// A history of the state machine's output during the test. The test uses this history to detect
+/// any event identifier, frame counter or nonce that is used twice.
 #[derive(Default)]
 struct Seen {
     readings: BTreeSet<(DevEui, SessionEpoch, u32)>,
@@ -267,8 +268,9 @@ struct Seen {
 }
 
 impl Seen {
-    /// Checks that no downlink counter value is granted twice with the same keys. In this test, ABP
-    /// sessions with the same address share their keys. Each session from a join has new keys.
+    /// Checks that no downlink frame counter is reserved twice under the same session keys. In this
+    /// test, ABP sessions with the same DevAddr have the same keys. Every OTAA session has new
+    /// keys.
     fn grant(&mut self, dev_eui: DevEui, state: &State, grant: Option<mac::Grant>) {
         let Some(grant) = grant else { return };
         let session = state.device(dev_eui).unwrap().session.as_ref().unwrap();
@@ -320,8 +322,9 @@ impl Seen {
             }
         }
         for row in &applied.rows {
-            // The identifier of a join event is computed from the nonces of the join. A device that
-            // is deleted and created again can reuse its nonces.
+            // The identifier of a join event is derived from the join's nonces. A device that is
+            // deleted and re-created can reuse its nonces, so two of its join events might have the
+            // same identifier.
             let is_join = matches!(row.event, Event::Join { .. });
             let may_be_again = is_join && self.deleted.contains(&row.device.dev_eui);
             let before = self.rows.insert(row.id, row.sequence);
@@ -368,8 +371,9 @@ proptest! {
             let applied = here.apply(index, entry).unwrap();
             seen.check(entry, &applied, &here);
             assert_consistent(&here);
-            // The second node decodes each log entry from its bytes. After one randomly chosen
-            // entry, the second node restores its state from a snapshot.
+            // Simulate a second node, which receives each log entry in encoded form. At a random
+            // point in the log, this simulated node takes a snapshot and restores itself from that
+            // snapshot.
             let bytes = crate::encode_entry(entry).unwrap();
             let twin = there.apply(index, &crate::decode_entry(&bytes).unwrap()).unwrap();
             prop_assert_eq!(&twin, &applied);

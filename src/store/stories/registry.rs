@@ -1,5 +1,5 @@
-//! Tests the registry: creating, changing and deleting objects with everything that they own,
-//! limits, and the loss of access rights.
+//! Tests creating, updating and deleting registry objects such as tenants and devices. The tests
+//! cover cascading deletes, limits and the revocation of access rights.
 
 use lorawan::{DevEui, GatewayEui};
 
@@ -281,7 +281,7 @@ fn what_a_newer_log_demands_stops_the_node() {
 fn the_feature_level_rises_to_what_every_node_knows() {
     let (next, known) = (crate::limits::FEATURE_LEVEL, crate::limits::RELEASED_LEVEL);
     let mut log = Log::default();
-    // This first log entry has the fields that version 0.1.0 wrote.
+    // Create the cluster the way Tern 0.1.0 did, without specifying a feature level.
     log.done(Command::Found {
         cluster_id: id(9),
         cluster_name: "test".into(),

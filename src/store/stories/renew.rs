@@ -1,6 +1,6 @@
-//! Tests a new cluster that starts from a saved state. The old cluster continues after the state
-//! was saved. The new cluster must not repeat a downlink counter value or a JoinNonce of the old
-//! cluster.
+//! Tests creating a new cluster from the backup of an old cluster. In these tests, the old cluster
+//! keeps running after the backup was taken. The new cluster must not reuse any downlink frame
+//! counter or JoinNonce that the old cluster has used.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,8 @@ use crate::{PIECE_BYTES, Renewal, Renewed, SKIPPED_MIN, Usage};
 /// Time between two uplinks, in seconds.
 const EVERY: u64 = 10;
 
-/// All downlink counter values and JoinNonces that two clusters have used for one device.
+/// The downlink frame counters and JoinNonces that one device has used. The tests keep this record
+/// across a restore to detect reuse.
 #[derive(Default)]
 struct Ledger {
     numbers: BTreeSet<u32>,
@@ -22,7 +23,8 @@ struct Ledger {
 }
 
 impl Ledger {
-    /// Sends uplinks of the device, and records the downlink counter value of each answer.
+    /// Sends uplinks from the device. The cluster reserves one downlink frame counter for each
+    /// uplink, and this function records that counter.
     fn uplinks(&mut self, log: &mut Log, f_cnts: core::ops::Range<u32>, usage: &mut Usage) {
         let epoch = log.session().epoch;
         for f_cnt in f_cnts {
@@ -69,8 +71,9 @@ fn no_number_and_no_join_nonce_comes_again_after_a_restore() {
     ledger.uplinks(&mut old, 8..20, &mut Usage::default());
     ledger.join(&mut old, 1);
     let saved = old.clone();
-    // The old cluster continues, and uses almost as many downlink counter values as the new cluster
-    // skips.
+    // The old cluster keeps running after the backup. A restore skips at least `SKIPPED_MIN`
+    // downlink frame counters. Test close to that limit: the old cluster uses just under
+    // `SKIPPED_MIN` frame counters after the backup.
     ledger.uplinks(&mut old, 20..20 + SKIPPED_MIN - 10, &mut Usage::default());
     (2..1_000).for_each(|nonce| ledger.join(&mut old, nonce));
     let (mut new, told) = renewed(&saved, Renewal::default());
@@ -138,7 +141,8 @@ fn the_new_cluster_has_one_node_and_names_its_parent() {
         new.state.client_sessions().map(|one| (&*one.client_id, one.node)).collect();
     assert_eq!(sessions, [("stays", None)]);
     assert!(new.state.user_named("admin").is_some() && new.state.mqtt_account("all").is_some());
-    // The log accepts the first start of the new cluster's node.
+    // After the restore, the node sends its first `Boot` command. The new cluster must recognise
+    // the node as a member.
     let boot =
         Command::Boot { node, boot: 1, feature_level: crate::limits::FEATURE_LEVEL, plate: None };
     new.done(boot);

@@ -1,5 +1,5 @@
-//! Tests snapshots: incomplete ones are refused, a restored state equals the original, and a device
-//! takes little memory.
+//! Tests that a state restored from a snapshot equals the original, and that incomplete snapshots
+//! are rejected. One further test measures the memory used per device.
 
 use proptest::prelude::*;
 
@@ -80,8 +80,9 @@ fn a_snapshot_becomes_the_same_state() {
     let mut twin = log.clone();
     twin.state = restore(&log.state);
     assert_eq!(twin.state.state_hash(), log.state.state_hash());
-    // The restored state answers queries like the original state: addresses, subscriptions, session
-    // ends, retries and names.
+    // The restored state must behave like the original. Run the same operations on the original
+    // state and the restored state, and compare the results. The operations cover DevAddr lookup,
+    // subscription matching, device counts and MQTT session expiry.
     let again = |log: &mut Log| {
         let found = log.state.sessions_by_addr(DevAddr::from_u32(6)).count();
         let frame = AcceptUplink { dev_eui: eui(6), ..uplink(1) };

@@ -1,14 +1,16 @@
-//! Tests the effects of a leader with a wrong wall clock. Event rows keep their age, and the state
-//! time can be set back.
+//! Tests what happens when a leader's wall clock is wrong. A clock that jumps ahead must not make
+//! events expire early. If a leader has pushed the cluster's time into the future, it must be
+//! possible to rewind that time.
 
 use super::*;
 use crate::limits::{CLOCKS_LEVEL, FEATURE_LEVEL};
 
 const YEARS_S: i64 = 5 * 365 * 24 * 3_600;
 
-/// Accepts one uplink before and one uplink after the leader's clock has jumped five years ahead.
+/// Submits two uplinks to the state machine. Between the two uplinks, the leader's wall clock jumps
+/// five years ahead.
 ///
-/// * `level`: the feature level of the log.
+/// * `level`: the feature level at which the test cluster runs.
 /// * Returns the lowest sequence number in the event log.
 fn first_event_after_a_jump(level: u32) -> u64 {
     let mut log = Log::with_session();

@@ -1,5 +1,6 @@
-//! Tests frames whose home node is another node. This node is the receiving node in some tests, and
-//! the home node in others.
+//! Tests the forwarding of frames from the node that receives them to the node responsible for the
+//! device. The tests cover both roles: the node that forwards a frame, and the node that the frame
+//! is forwarded to.
 
 use clock::{Duration, Instant};
 use lorawan::Uplink;
@@ -11,7 +12,7 @@ use crate::{AcceptUplink, NodeId, SessionEpoch, UplinkReply};
 
 const OTHER: NodeId = NodeId(2);
 
-/// A test world in which another node is the home node of all devices.
+/// Returns a test fixture in which the node under test forwards every frame to a peer.
 fn away() -> World {
     let mut world = World::new("EU868");
     world.state.home = Some(OTHER);
@@ -19,8 +20,8 @@ fn away() -> World {
     world
 }
 
-/// Makes the other node propose the frame, and makes the log accept the proposal. Returns the
-/// proposal that the log has accepted.
+/// Simulates another node proposing the uplink and the cluster accepting that proposal. Returns the
+/// accepted proposal.
 fn as_other(world: &mut World, f_cnt: u32) -> AcceptUplink {
     let mut probe = World::new("EU868");
     probe.hear_868(1_000, &confirmed_up(f_cnt));
@@ -34,8 +35,9 @@ fn as_other(world: &mut World, f_cnt: u32) -> AcceptUplink {
     accept
 }
 
-/// A test world in which this node has received a frame. The home node has proposed the frame, and
-/// the log has accepted it 250 ms after the reception.
+/// Returns a test fixture in which this node has received an uplink, but another node is
+/// responsible for the device. The cluster accepts the other node's proposal 250 ms after the
+/// uplink arrives.
 fn decided_by_the_home() -> World {
     let mut world = away();
     world.hear_868(1_000, &confirmed_up(10));
@@ -178,7 +180,9 @@ fn a_node_is_busy_until_each_frame_has_its_answer() {
         assert_eq!(is_busy(&world), expected, "{millis}");
     }
     assert_eq!(world.downlinks().len(), 1);
-    // Another node is the home node. This node may have to send the home node's answer.
+    // Now another node is responsible for the device. The other node might need this node's gateway
+    // to send its response. The test therefore expects `is_busy` to stay true while that response
+    // can still arrive.
     let mut world = decided_by_the_home();
     for (millis, expected) in [(1_400, true), (1_700, false)] {
         world.run_to(millis);

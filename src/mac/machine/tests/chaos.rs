@@ -1,7 +1,8 @@
-//! Tests the state machine with random orders of frames, answers, refusals, silences and restarts.
-//! Two different frames must never have the same downlink counter value (S1). The log must not
-//! accept a repeated frame as a new uplink (S6). A queue item must never be sent with two different
-//! counter values (S8). At the end of a test run, no frame may remain in the state machine.
+//! Tests the MAC state machine with random sequences of uplinks, gateway responses, rejections,
+//! timeouts and restarts. Two different downlinks must never have the same frame counter (invariant
+//! S1). A retransmitted uplink must never be accepted as a new uplink (invariant S6). A queue item
+//! must never be sent with two different frame counters (invariant S8). By the end of a test run,
+//! the state machine must have finished processing every frame.
 
 use std::collections::BTreeMap;
 
@@ -15,21 +16,21 @@ use crate::fixtures::lora;
 enum Step {
     /// The device sends a new frame, and one or both gateways hear it.
     Up { confirmed: bool, ack: bool, both: bool },
-    /// The device sends its last frame again. The frame is a repeat, unless the device has
-    /// restarted in the meantime.
+    /// The device sends its most recent frame again. The repeated frame is normally a
+    /// retransmission, but a device that has restarted can send the same bytes as a new uplink.
     Again,
-    /// The device forgets its frame counter.
+    /// The device resets its frame counter.
     Reset,
-    /// Number of milliseconds that pass.
+    /// Advances the simulated clock by this many milliseconds.
     Wait(u64),
-    /// `away`: whether the log stops answering. If `away` is false, the log answers all waiting
-    /// proposals.
+    /// Makes the mock Raft log unavailable (`away: true`) or available again (`away: false`). When
+    /// the mock Raft log becomes available again, it replies to all pending proposals.
     Log { away: bool },
-    /// Sets the next answers of the gateways.
+    /// Queues the responses that the mock gateways will give to the next downlink requests.
     Acks(Vec<Option<TxStatus>>),
     /// An application queues a downlink.
     Enqueue { confirmed: bool },
-    /// The node is killed and starts again.
+    /// The node crashes and restarts.
     Restart { decided: bool },
 }
 
@@ -53,12 +54,14 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Maximum time for which the device repeats an unconfirmed frame, in milliseconds.
+/// Maximum time during which the simulated device retransmits an unconfirmed frame, in
+/// milliseconds.
 const REPEATS: u64 = 10_000;
-/// Minimum time that the simulated device is silent before its restart, in milliseconds.
+/// Minimum time for which the simulated device stays silent before it restarts, in milliseconds.
 const STARTS_ANEW: u64 = 13_000;
 
-/// One random test run: the device, the clock, and the world around the machine.
+/// The state of one random test run: the simulated device, the clock, and the fixture that drives
+/// the MAC state machine.
 struct Story {
     world: World,
     millis: u64,
@@ -66,10 +69,12 @@ struct Story {
     readings: u16,
     items: u8,
     last: Option<bytes::Bytes>,
-    /// When the device last sent a new frame, in milliseconds, and whether that frame was
-    /// confirmed.
+    /// Describes the device's most recent uplink that was not a retransmission. Holds the send time
+    /// in milliseconds, and whether the uplink was confirmed.
     said_at: (u64, bool),
-    /// How often the device has sent each payload in a new frame; repeated frames do not count.
+    /// Maps each payload to the number of times the device sent it as a new uplink. The count can
+    /// exceed 1, because a device that has restarted can produce a new uplink that is identical to
+    /// an earlier one. Retransmissions are not counted.
     said: BTreeMap<u16, usize>,
 }
 
@@ -90,8 +95,9 @@ impl Story {
         }
     }
 
-    /// Lets the device send its last frame again. In this test, every repetition of a confirmed
-    /// frame is early enough to count as a repeat.
+    /// Makes the device send its most recent frame again. In this test, a repeated confirmed uplink
+    /// always counts as a retransmission. The node would suspect a device restart only after a
+    /// delay that is longer than any test run.
     fn again(&mut self) {
         let (at, confirmed) = self.said_at;
         match self.millis - at {
@@ -108,7 +114,7 @@ impl Story {
     fn hear(&mut self, both: bool) {
         let Some(frame) = self.last.clone() else { return };
         let radio = (868_100_000, lora(12, 125));
-        // Ignore the result: the node may also refuse the frame in this test.
+        // Ignore the result, because this test allows the node to reject the frame.
         let _ = self.world.hear(self.millis, GATEWAY, 10, radio, &frame);
         if both {
             self.millis += 20;

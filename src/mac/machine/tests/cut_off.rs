@@ -1,5 +1,7 @@
-//! Tests a node whose log does not decide. The node keeps the frames, acknowledges them from its
-//! granted downlink counter values, and proposes them when the log decides again.
+//! Tests a node that is partitioned from the cluster and so cannot commit anything to the Raft log.
+//! The tests expect the node to buffer uplinks and still acknowledge them. The acknowledgements use
+//! downlink frame counters that were reserved before the partition. After the partition heals, the
+//! node must propose the buffered uplinks.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +17,9 @@ use crate::{AcceptUplink, NodeId, SessionEpoch};
 const OTHER: NodeId = NodeId(2);
 
 impl World {
-    /// A node that has got a range of downlink counter values with the frame 10. Then the node is
-    /// cut off from the log at 5 s.
+    /// Returns a fixture in which the node has handled one uplink (FCnt 10). When the cluster
+    /// accepted that uplink, it reserved downlink frame counters for the node. The node is then
+    /// partitioned from the cluster at time 5 s.
     fn cut_off() -> Self {
         let mut world = Self::new("EU868");
         world.hear_868(1_000, &confirmed_up(10));
@@ -27,7 +30,9 @@ impl World {
         world
     }
 
-    /// The log decides again. The proposer of the node has given up all earlier proposals.
+    /// Heals the network partition at time `millis`, so that the node can commit proposals again.
+    /// All uplink proposals that were in flight during the partition are reported to the node as
+    /// failed.
     fn heal(&mut self, millis: u64) {
         self.run_to(millis);
         let now = self.now();
@@ -41,7 +46,7 @@ impl World {
         self.drain();
     }
 
-    /// The log accepts a frame that another node has proposed.
+    /// Simulates the cluster accepting an uplink that another node proposed.
     fn accept_elsewhere(&mut self, f_cnt: u32) {
         let mut accept = self.seen.accepts[0].clone();
         (accept.f_cnt, accept.home, accept.digest.0) =
@@ -56,7 +61,7 @@ impl World {
         self.seen.accepted.iter().map(|one| (one.f_cnt, one.late)).collect()
     }
 
-    /// Times of the downlinks since the node was cut off, in milliseconds.
+    /// Returns the times of the downlinks sent since the partition began, in milliseconds.
     fn answered(&self) -> Vec<u64> {
         self.downlinks().iter().skip(1).map(|(at, ..)| *at).collect()
     }
@@ -188,7 +193,8 @@ fn no_acknowledgement_leaves_before_the_frame_is_on_the_disks() {
     world.mac.handle_held_elsewhere(world.now(), &name);
     world.run_to(12_000);
     assert_eq!(world.answered(), [10_500]);
-    // The other node does not answer at all, so it counts as out of reach.
+    // The node that was asked to store a backup copy never responds, so it is treated as
+    // unreachable.
     world.hear_868(15_000, &confirmed_up(13));
     world.run_to(18_000);
     assert_eq!(world.answered(), [10_500, 16_740]);
@@ -286,7 +292,8 @@ fn the_second_copy_is_proposed_if_its_first_node_does_not_come_back() {
     assert_eq!(world.accepted().len(), 1);
     world.run_to(26_000);
     assert_eq!(world.accepted()[1..], [(11, true)]);
-    // Another copy is decided by its first node.
+    // The other node buffers a second uplink and sends this node a backup copy. The other node then
+    // commits the second uplink, so this node must not propose it again.
     let accept = AcceptUplink { f_cnt: 12, ..accept };
     world.mac.handle_copy(world.now(), OTHER, minicbor::to_vec(&accept).unwrap().into());
     world.drain();
@@ -304,7 +311,8 @@ fn a_repeat_of_an_accepted_frame_is_answered_although_a_copy_still_waits() {
     let now = world.now();
     world.mac.handle_copy(now, OTHER, minicbor::to_vec(&accept).unwrap().into());
     world.drain();
-    // This node has neither answered the frame nor got downlink counter values.
+    // Make this node forget that it handled the uplink: clear the cached response and the reserved
+    // downlink frame counters.
     (world.mac.answers, world.mac.cursors) = Default::default();
     world.hear_868(6_000, &confirmed_up(10));
     world.run_to(8_000);
@@ -330,7 +338,7 @@ fn a_frame_of_a_session_from_the_other_side_is_read_when_the_session_is_known() 
     world.run_to(33_000);
     assert_eq!(world.accepted(), [(10, false), (11, true)]);
     assert_eq!(world.answered(), [0; 0]);
-    // A frame that still fits no session is forgotten.
+    // An uplink that matches no session, even after the partition has healed, is discarded.
     world.mac.handle_quorum(world.now(), false);
     world.device().session.as_mut().unwrap().dev_addr = DevAddr::from_u32(5);
     let _ = world.hear(

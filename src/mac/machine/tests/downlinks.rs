@@ -1,4 +1,4 @@
-//! Tests receive windows, the choice of gateways, reports, and what a downlink carries.
+//! Tests for receive windows, gateway selection, TX_ACK reports and the contents of downlinks.
 
 use bytes::Bytes;
 use lorawan::{DownlinkMacCommand, FCtrl, MacCommand as _, TxStatus, UplinkMacCommand};
@@ -19,7 +19,7 @@ fn up(commands: &[UplinkMacCommand], fcnt: u32) -> Bytes {
     data_up(false, fcnt, FCtrl::default(), &UplinkMacCommand::encode_all(commands))
 }
 
-/// Decodes the FOpts of a downlink that is given in hexadecimal.
+/// Takes a hex-encoded downlink and decodes the MAC commands in its FOpts.
 fn f_opts(hex: &str) -> Vec<DownlinkMacCommand> {
     let frame = bytes(hex);
     let len = usize::from(frame[5] & 0x0F);
@@ -64,9 +64,9 @@ fn refused_everywhere_is_reported_with_the_last_refusal() {
     assert_eq!(world.session().n_f_cnt_down.reported, 5, "nothing was sent");
     assert!(world.seen.whats.contains(&What::NotSent(NotSent::Refused)));
     assert_eq!(world.seen.logs[0].code, LogCode::DownlinkGateway);
-    // The first answer has already used its downlink counter value, so a different answer must not
-    // use the same value. The repeated uplink gets the same answer again. After the repeated
-    // uplink, a gateway reports the answer as sent.
+    // The rejected downlink has already used up its frame counter, so no downlink with different
+    // contents is allowed to reuse that counter. When the device retransmits the uplink, the node
+    // therefore resends the same downlink. This time the gateway reports the downlink as sent.
     world.hear_868(6_000, &confirmed_up(10));
     world.run_to(9_000);
     assert_eq!(world.downlinks()[0].2, world.downlinks()[2].2);
@@ -130,7 +130,8 @@ fn questions_of_the_device_are_answered_in_order() {
     world.hear(1_000, GATEWAY, -100, EU, &frame).unwrap();
     world.hear(1_001, SECOND, 55, EU, &frame).unwrap();
     world.run_to(4_000);
-    // GPS time is Unix time (1,790,000,001 s) less 315,964,800 s, plus 18 leap seconds.
+    // The expected GPS time is the Unix time (1,790,000,001 s) minus the GPS epoch offset
+    // (315,964,800 s), plus 18 leap seconds.
     let time = DownlinkMacCommand::DeviceTimeAns { gps_seconds: 1_474_035_219, fraction: 0 };
     let link = DownlinkMacCommand::LinkCheckAns { margin_db: 25, gateway_count: 2 };
     assert_eq!(f_opts(&world.downlinks()[0].2), [time, link]);
@@ -246,16 +247,17 @@ fn a_gateway_that_is_sending_then_is_asked_for_the_other_window_or_not_at_all() 
         world.hear_868(at, &confirmed_up(f_cnt));
     }
     world.run_to(4_000);
-    // The gateway transmits the first answer in RX1, from 2 s to 3 s after the start of the test.
-    // The second answer would overlap the first one in RX1, so the node sends it in RX2. The third
-    // answer is not sent, because it would overlap another answer in both receive windows.
+    // The gateway transmits the first downlink in RX1, from 2 s to 3 s after the start of the test.
+    // The second downlink is sent in RX2, because sending it in RX1 would overlap the first
+    // downlink. The third downlink is not sent, because it would overlap an earlier downlink in
+    // both RX1 and RX2.
     let seen: Vec<_> = world.seen.sent.iter().map(|(at, d)| (*at, d.frequency_hz)).collect();
     assert_eq!(seen, [(1_300, 868_100_000), (1_800, 869_525_000)]);
     assert!(world.seen.whats.contains(&What::NotSent(NotSent::Busy)));
     assert_eq!(world.seen.accepted.len(), 3, "every reading is kept");
     assert_eq!(world.session().n_f_cnt_down.next, 261);
     assert_eq!(world.seen.cursors.len(), 2, "no number was drawn in vain");
-    // The second gateway has its own radio.
+    // The second gateway has its own radio, so it can transmit while the first gateway is busy.
     world.state.gateways.insert(SECOND, true);
     world.hear_868(6_000, &confirmed_up(13));
     world.hear_868(6_500, &confirmed_up(14));

@@ -1,5 +1,6 @@
-//! Tests receptions by self-built gateways. A self-built gateway can omit the counter or a signal
-//! value, or report a frequency that is a few hertz wrong.
+//! Tests how the node handles incomplete or imprecise uplink reports, such as those from DIY
+//! gateways. A DIY gateway might omit the concentrator timestamp (`tmst`), the RSSI or the SNR, or
+//! report a frequency that is off by a few hertz.
 
 use lorawan::{CodeRate, DownlinkTiming, Modulation, Uplink};
 
@@ -7,7 +8,7 @@ use super::super::{NotSent, What};
 use super::world::{GATEWAY, SECOND, World, confirmed_up, plain_up};
 use crate::{NodeId, Untold};
 
-/// A reception of a confirmed frame, with all values that a gateway can report.
+/// Returns a sample confirmed uplink as received by `gateway`, with all metadata fields filled in.
 fn reception(world: &World, gateway: lorawan::GatewayEui) -> Uplink {
     let mut probe = World::new("EU868");
     probe.state.home = Some(NodeId(2));

@@ -31,7 +31,7 @@ fn hear(world: &mut World, millis: u64, frame: &Bytes) -> Result<(), UplinkError
     world.hear(millis, GATEWAY, 0, (868_100_000, lora(7, 125)), frame)
 }
 
-/// Decrypts a join-accept in the same way as a device.
+/// Decrypts a join-accept, just as a device would.
 fn read(hex: &str) -> JoinAccept {
     let frame = bytes(hex);
     let Frame::JoinAccept(accept) = Frame::parse(&frame).unwrap() else { panic!("{hex}") };

@@ -1,6 +1,6 @@
-//! Tests the state machine through its public methods. The tests pass receptions in, and check the
-//! downlinks and the proposals to the log. The module [`world`] replaces the log, and uses the same
-//! transitions as the real log.
+//! Tests the MAC state machine through its public methods. Each test feeds uplinks to the state
+//! machine, and checks the resulting downlinks and Raft proposals. The [`world`] module provides a
+//! mock Raft log, which updates device sessions with the same functions that production code uses.
 
 mod away;
 mod cases;

@@ -1,4 +1,4 @@
-//! Tests gateways that restart, and the RF chain that gateways send with.
+//! Tests for gateway restarts, and for the choice of RF chain for downlinks.
 
 use bytes::Bytes;
 use lorawan::{Aes, DevNonce, JoinEui, JoinRequest, Key};
@@ -7,7 +7,7 @@ use super::super::{NotSent, What};
 use super::world::{GATEWAY, World, confirmed_up};
 use crate::fixtures::{DEV_EUI, lora};
 
-/// Lets the device send a join-request at SF12, `millis` milliseconds after the start of the test.
+/// Makes the device send a join-request at SF12, `millis` milliseconds after the start of the test.
 fn join(world: &mut World, millis: u64, nonce: u16) {
     let join_eui = JoinEui::from_be_bytes([7; 8]);
     let request = JoinRequest { join_eui, dev_eui: DEV_EUI, dev_nonce: DevNonce(nonce) };
@@ -15,7 +15,7 @@ fn join(world: &mut World, millis: u64, nonce: u16) {
     world.hear(millis, GATEWAY, 0, (868_100_000, lora(12, 125)), &frame).unwrap();
 }
 
-/// The time of each downlink in milliseconds, and its frequency in hertz.
+/// Returns each downlink's send time in milliseconds and its frequency in hertz.
 fn sent(world: &World) -> Vec<(u64, u32)> {
     world.seen.sent.iter().map(|(at, downlink)| (*at, downlink.frequency_hz)).collect()
 }
@@ -28,8 +28,9 @@ fn a_gateway_that_counts_from_zero_again_has_no_old_engagements() {
     world.run_to(120_000);
     let first = [(1_200, 868_100_000), (2_200, 869_525_000)];
     assert_eq!(sent(&world), first);
-    // The gateway restarts after two minutes. After its restart, the gateway's counter repeats the
-    // values that it had at the first two join-requests.
+    // The gateway restarts after two minutes, which resets its `tmst` counter to 0. Two more
+    // join-requests then arrive at an uptime of 1 s and 2 s. The first two join-requests arrived at
+    // the same uptimes, so the `tmst` values repeat.
     world.counters_began = 120_000_000;
     join(&mut world, 121_000, 3);
     join(&mut world, 122_000, 4);
@@ -43,8 +44,8 @@ fn a_quick_restart_frees_the_radio_before_its_engagements_are_over() {
     let mut world = World::new("EU868");
     join(&mut world, 2_000, 1);
     join(&mut world, 3_000, 2);
-    // The gateway must send both join-accepts when its counter shows 7 s or more. The gateway's
-    // counter restarts at 3.5 s.
+    // The first of the two join-accepts is scheduled for a `tmst` of 7,000,000 µs (7 s). The
+    // gateway restarts 3.5 s into the test, and its counter goes back to 0.
     world.counters_began = 3_500_000;
     join(&mut world, 5_600, 3);
     world.run_to(12_000);

@@ -1,4 +1,4 @@
-//! Tests deduplication windows, copies, repeats, counters and refusals.
+//! Tests for uplink deduplication, retransmissions, frame counters and rejected frames.
 
 use bytes::Bytes;
 use clock::Duration;
@@ -42,13 +42,14 @@ fn acceptance_and_answer_are_timed_from_the_copies_of_the_frame() {
     let frame = confirmed_up(10);
     world.hear(1_000, GATEWAY, -50, EU, &frame).unwrap();
     world.hear(1_150, SECOND, 30, EU, &frame).unwrap();
-    // The first gateway refuses the downlink. Although the node asks two gateways, it reports the
-    // step `Answered` only once.
+    // The gateway rejects the downlink the first time, so the node sends it to the gateway twice.
+    // The node must record the response latency only once, when it first sends the downlink.
     world.acks.push_back(Some(lorawan::TxStatus::TooLate));
     world.run_to(5_000);
     assert_eq!(world.seen.sent.len(), 2);
-    // The log accepts the frame 200 ms after the first copy. The node asks the second gateway
-    // first, because this gateway hears the device best.
+    // The cluster accepts the uplink 200 ms after the first gateway's report arrives. The downlink
+    // goes through the second gateway, which received the uplink with the better signal. The
+    // response latency is therefore measured from the arrival of the second gateway's report.
     let millis = Duration::from_millis;
     let steps = [(Step::Accepted, millis(200)), (Step::Answered, millis(150))];
     assert_eq!(world.seen.steps, steps);
@@ -59,8 +60,8 @@ fn a_repetition_beside_a_late_copy_of_another_channel_is_answered_in_its_second_
     let mut world = World::new("EU868");
     world.state.gateways.insert(SECOND, true);
     let frame = confirmed_up(10);
-    // The first gateway reports an old transmission late. The device has already repeated the frame
-    // at 868.1 MHz.
+    // The device sends the frame twice: first at 868.3 MHz, then at 868.1 MHz. One gateway is slow:
+    // it reports the device's first transmission only after the device has transmitted again.
     world.hear(1_000, GATEWAY, -50, (868_300_000, EU.1), &frame).unwrap();
     world.hear(1_050, SECOND, 90, EU, &frame).unwrap();
     world.run_to(5_000);
@@ -74,8 +75,8 @@ fn a_confirmed_frame_repeated_later_gets_the_same_bytes_and_no_second_event() {
     let mut world = World::new("EU868");
     let frame = confirmed_up(10);
     world.hear_868(1_000, &frame);
-    // The log accepts the frame at 1.2 s. If the same frame arrives again within one second after
-    // its acceptance, the node treats it as a copy.
+    // The cluster accepts the frame at 1.2 s. If the same frame arrives again within one second of
+    // being accepted, the node treats it as a duplicate rather than a retransmission.
     world.hear_868(2_150, &frame);
     world.run_to(3_000);
     assert_eq!(world.seen.sent.len(), 1);
@@ -104,8 +105,9 @@ fn a_repetition_whose_bytes_are_lost_gets_a_new_number() {
     assert!(restarted.seen.accepts.is_empty());
     let [ask] = &restarted.seen.plans[..] else { panic!("one question") };
     assert!(ask.number_only && ask.cursor.is_none());
-    // The restarted home node does not know which of its counter values below 261 are used, so it
-    // continues at 261.
+    // Before the restart, the cluster had allocated downlink frame counters 5 to 260 to this node.
+    // The restarted node does not know which of the counters 5 to 260 it has used, so it skips them
+    // all and continues at 261.
     assert_eq!(&restarted.downlinks()[0].2[..16], "6004030201a00501");
 }
 
@@ -124,7 +126,7 @@ fn a_repetition_that_asks_for_nothing_gets_nothing() {
 fn a_repetition_beside_a_newer_frame_gets_nothing() {
     let mut world = World::new("EU868");
     world.hear_868(1_000, &confirmed_up(10));
-    // The older frame arrives again before the log has accepted the newer one.
+    // The node receives a duplicate of uplink 10 while uplink 11 is waiting to be committed.
     world.hear_868(4_000, &confirmed_up(11));
     world.hear_868(4_100, &confirmed_up(10));
     world.run_to(8_000);
@@ -216,8 +218,9 @@ fn a_device_that_may_start_anew_does_and_others_are_refused() {
     let anew =
         |what: &What| matches!(what, What::Accepted { f_cnt: 3, gateways: 1, reset: true, .. });
     assert!(world.seen.whats.iter().any(anew));
-    // The device repeats the frame. The node finds the earlier answer to the frame, although the
-    // session has a new epoch.
+    // The device retransmits the frame. The node must resend its cached response. The original
+    // transmission began a new session, because the device had reset its frame counter. The test
+    // checks that the response cache uses the new session as its key.
     world.hear_868(6_000, &confirmed_up(3));
     world.run_to(9_000);
     assert_eq!(world.seen.accepted.len(), 1);
@@ -229,8 +232,8 @@ fn a_device_that_may_start_anew_does_and_others_are_refused() {
 fn the_same_bytes_are_a_reading_of_their_own_once_no_repeat_can_come() {
     let mut world = World::new("EU868");
     world.hear_868(1_000, &plain_up(10));
-    // This device is not allowed to restart its frame counter, so the frame is a repeat, however
-    // late it arrives.
+    // This device is not allowed to reset its frame counter, so an identical frame is always a
+    // retransmission, no matter how late it arrives.
     world.hear_868(100_000, &plain_up(10));
     world.run_to(101_000);
     assert_eq!(world.seen.accepted.len(), 1);
@@ -242,8 +245,9 @@ fn the_same_bytes_are_a_reading_of_their_own_once_no_repeat_can_come() {
     world.hear_868(116_000, &plain_up(11));
     world.run_to(117_000);
     assert_eq!((world.seen.accepted.len(), world.session().epoch), (3, SessionEpoch(2)));
-    // For ten minutes, a repeated confirmed frame gets the same answer. After ten minutes, a
-    // repeated confirmed frame gets an answer with a new downlink counter value.
+    // For ten minutes, an identical confirmed frame is treated as a retransmission and receives the
+    // same response. After ten minutes, an identical confirmed frame is treated as a new uplink,
+    // and its response uses a new downlink frame counter.
     for at in [200_000, 500_000, 790_000, 801_000] {
         world.hear_868(at, &confirmed_up(12));
         world.run_to(at + 3_000);

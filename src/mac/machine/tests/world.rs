@@ -1,4 +1,5 @@
-//! Simulates devices, a log that decides at once, and gateways that answer as the test demands.
+//! The test fixture for the MAC state machine. It simulates devices, a Raft log that commits
+//! instantly, and gateways whose responses each test can script.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -29,7 +30,7 @@ pub(super) const GATEWAY: GatewayEui = GatewayEui::from_be_bytes([1, 2, 3, 4, 5,
 pub(super) const SECOND: GatewayEui = GatewayEui::from_be_bytes([2, 2, 3, 4, 5, 6, 7, 8]);
 /// Time that a packet forwarder takes to answer a PULL_RESP.
 const ACK_AFTER: Duration = Duration::from_millis(10);
-/// Unix time at which the state machine's monotonic clock is 0, in seconds.
+/// The simulated wall-clock time at the start of each test, in seconds since the Unix epoch.
 const WALL_ORIGIN_SECS: i64 = 1_790_000_000;
 
 #[derive(Clone, Debug)]
@@ -55,17 +56,19 @@ pub(super) struct Device {
     pub(super) last_home: Option<NodeId>,
 }
 
-/// The replicated state, as this node has applied it.
+/// A mock of this node's copy of the replicated state.
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) devices: BTreeMap<DevEui, Device>,
-    /// The registered gateways, and for each one whether a downlink can reach it.
+    /// The registered gateways, each with a flag that says whether the gateway is reachable for
+    /// downlinks.
     pub(super) gateways: BTreeMap<GatewayEui, bool>,
-    /// The home node of every device; `None` if that is this node.
+    /// If set, this peer is the home node of every device in the test. If `None`, the node under
+    /// test handles all devices itself.
     pub(super) home: Option<NodeId>,
     /// The other nodes that this node can reach.
     pub(super) within_reach: BTreeSet<NodeId>,
-    /// The node that keeps the second copies of this node's frames.
+    /// The node that stores backup copies of this node's buffered uplinks.
     pub(super) second: Option<NodeId>,
 }
 
@@ -158,7 +161,8 @@ impl Device {
     }
 }
 
-/// Records the proposals, downlinks and reports of the state machine, and the decisions of the log.
+/// Records everything that the state machine has emitted (proposals, downlinks and reports), and
+/// the results that the mock Raft log produced.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub(super) accepts: Vec<AcceptUplink>,
@@ -185,23 +189,24 @@ pub(super) struct World {
     pub(super) mac: Mac,
     pub(super) state: State,
     pub(super) seen: Seen,
-    /// The next answers of the gateways, in order; `None` for no answer. When the list of answers
-    /// is empty, the gateways accept every downlink.
+    /// The replies that the mock gateways will give to the next downlink requests, in order. `None`
+    /// means that the gateway does not respond. When no scripted replies are left, the mock
+    /// gateways accept every downlink by default.
     pub(super) acks: VecDeque<Option<TxStatus>>,
-    /// Whether the simulated log currently ignores new proposals.
+    /// Whether the mock Raft log is currently unavailable, so that new proposals stay pending.
     pub(super) log_is_away: bool,
-    /// Whether writes of kept frames currently do not end.
+    /// Whether the mock disk is stalled, so that writes of buffered uplinks never complete.
     pub(super) disk_is_away: bool,
     pub(super) unanswered: Vec<Effect>,
     now_micros: u64,
-    /// Time at which the gateways' counters started, in microseconds.
+    /// Time at which the gateways' `tmst` counters were last reset to 0, in microseconds.
     pub(super) counters_began: u64,
     pending_acks: Vec<(u64, TxAck)>,
 }
 
 impl World {
-    /// Creates a test world with one gateway and the device of the cases in `tests/data/cases`. The
-    /// device's profile has the region `region`.
+    /// Creates a fixture with one gateway and one device. The device is the same as in the test
+    /// cases in `tests/data/cases`. The `region` argument sets the region in the device's profile.
     pub(super) fn new(region: &str) -> Self {
         let profile = profile(region);
         let device = Device {
@@ -258,8 +263,9 @@ impl World {
         }
     }
 
-    /// Lets `gateway` hear a frame at the time `millis`. Before the frame arrives, the state
-    /// machine handles all timeouts that are due.
+    /// Delivers a frame to the node through the given gateway, `millis` milliseconds after the
+    /// start of the test. Before the frame arrives, the state machine handles all timeouts that are
+    /// due.
     pub(super) fn hear(
         &mut self,
         millis: u64,
@@ -292,7 +298,7 @@ impl World {
         result
     }
 
-    /// Lets the first gateway hear a frame at SF12 on 868.1 MHz.
+    /// Simulates the default gateway receiving a frame at SF12 on 868.1 MHz.
     pub(super) fn hear_868(&mut self, millis: u64, frame: &Bytes) {
         self.hear(millis, GATEWAY, 0, (868_100_000, lora(12, 125)), frame).unwrap();
     }
@@ -382,11 +388,12 @@ impl World {
         }
     }
 
-    /// Kills the node and starts it again. After the restart, the node's memory is empty, and its
-    /// granted downlink counter values are void.
+    /// Simulates a crash and restart of the node. The restarted node has lost all in-memory state,
+    /// and the downlink frame counter ranges that were reserved for it are invalidated.
     ///
-    /// * `decided`: whether the log decides the proposals that the node made before the restart.
-    ///   The restarted node does not get replies to its earlier proposals.
+    /// * `decided`: if true, the mock Raft log commits the proposals that were pending when the
+    ///   node crashed. If false, the proposals that were pending at the crash are never committed.
+    ///   The restarted node never receives replies to the proposals that it made before the crash.
     pub(super) fn restart(&mut self, decided: bool, seed: u8) {
         for effect in core::mem::take(&mut self.unanswered) {
             let now = self.now().wall;
@@ -403,7 +410,7 @@ impl World {
         void_grants(self.device().session.as_mut().unwrap(), HOME);
     }
 
-    /// The simulated log answers all waiting proposals.
+    /// Makes the mock Raft log available again, so that it replies to all pending proposals.
     pub(super) fn log_returns(&mut self) {
         self.log_is_away = false;
         for effect in core::mem::take(&mut self.unanswered) {
@@ -418,7 +425,8 @@ impl World {
         };
         let Some(session) = &mut device.session else { return UplinkReply::Gone };
         let skip = device.skip_f_cnt_check;
-        // The simulated log uses the clock of this test world.
+        // In these tests, the simulated clock stands in for the cluster's replicated monotonic
+        // time.
         forget_last(session, skip, accept, now, self.now_micros);
         let last = session.uplink.last;
         if accept.late && last.is_some_and(|last| accept.f_cnt < last) {
@@ -492,7 +500,8 @@ impl World {
     }
 }
 
-/// A state machine whose log decides since the start of the test.
+/// Creates the state machine under test. The state machine starts at time 0 and assumes that the
+/// cluster has a quorum.
 fn mac(seed: u8) -> Mac {
     let config = MacConfig::new(HOME, NetId::from_be_bytes([0, 0, 0]));
     let mut mac = Mac::new(config, [seed; 32]);
@@ -500,12 +509,12 @@ fn mac(seed: u8) -> Mac {
     mac
 }
 
-/// Builds a data uplink of the test device.
+/// Builds a data uplink from the test device.
 pub(super) fn data_up(confirmed: bool, fcnt: u32, fctrl: FCtrl, f_opts: &[u8]) -> Bytes {
     payload_up(confirmed, fcnt, fctrl, f_opts, &[1, 2, 3])
 }
 
-/// Builds a data uplink of the test device with the given payload.
+/// Builds a data uplink from the test device with the given payload.
 pub(super) fn payload_up(
     confirmed: bool,
     fcnt: u32,
@@ -527,12 +536,12 @@ pub(super) fn payload_up(
     ciphers.seal(&message, MicContext::default()).unwrap().into()
 }
 
-/// Builds an unconfirmed data uplink of the test device.
+/// Builds an unconfirmed data uplink from the test device.
 pub(super) fn plain_up(fcnt: u32) -> Bytes {
     data_up(false, fcnt, FCtrl::default(), &[])
 }
 
-/// Builds a confirmed data uplink of the test device.
+/// Builds a confirmed data uplink from the test device.
 pub(super) fn confirmed_up(fcnt: u32) -> Bytes {
     data_up(true, fcnt, FCtrl::default(), &[])
 }
