@@ -1,9 +1,14 @@
-//! Decides when a member has been away for so long that the cluster no longer waits for it.
+//! Decides when a member has been unreachable for so long that the cluster no longer expects it to
+//! return. The cluster then sets the member's status to `cleaned`.
 //!
-//! Only the Raft leader cleans members, through an entry of the log. A minority therefore never
-//! cleans the majority. The leader measures the absence on its own monotonic clock, from its own
-//! election on. It counts only the time in which it looked every second and had a quorum: machines
-//! that were suspended together do not clean each other when they wake up.
+//! Only the Raft leader can give up on a member, and its decision must be committed to the log. The
+//! minority side of a network partition cannot commit anything, so it can never make this decision
+//! about members on the majority side. The leader uses its own monotonic clock to measure how long
+//! a member has been unreachable. A newly elected leader starts counting each member's downtime
+//! from zero. The leader checks for unreachable members once per second. The leader counts a
+//! member's downtime only while the leader has a quorum and is itself running without pauses. For
+//! example, all hosts in a cluster might be suspended at the same time. When a suspended leader
+//! wakes up, it must not conclude that the other members were down while it was asleep.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,25 +16,29 @@ use clock::{Duration, Instant};
 
 use crate::RaftId;
 
-/// How often the leader looks for members that are away.
+/// Interval at which the leader checks for unreachable members.
 pub const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A longer pause between two looks does not count, because the leader was suspended.
+/// Longest normal interval between two checks for unreachable members. If two checks are more than
+/// `PAUSE_MAX` apart, the leader assumes that its own process was suspended. The time during which
+/// the leader was suspended is not added to any member's downtime.
 const PAUSE_MAX: Duration = Duration::from_millis(2_500);
 /// Default of the setting `cluster.autoclean`.
 pub const AFTER_DEFAULT: Duration = Duration::from_secs(300);
-/// Minimum of the setting `cluster.autoclean`, unless it is 0.
+/// Smallest non-zero value allowed for the setting `cluster.autoclean`.
 pub const AFTER_MIN: Duration = Duration::from_secs(1);
-/// Maximum of the setting `cluster.autoclean`.
+/// Largest value allowed for the setting `cluster.autoclean`.
 pub const AFTER_MAX: Duration = Duration::from_secs(366 * 24 * 3_600);
 /// Default of the setting `cluster.min_members`.
 pub const MEMBERS_MIN_DEFAULT: usize = 2;
 
-/// The rules for cleaning members.
+/// The settings that determine when the cluster gives up on an unreachable member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// Absence after which a member is cleaned; 0 to clean no member.
+    /// A member is marked as `cleaned` after it has been unreachable for this long. Zero disables
+    /// autoclean.
     pub after: Duration,
-    /// Number of members that must remain.
+    /// Minimum cluster size. Autoclean never reduces the number of active members below this
+    /// minimum.
     pub min_members: usize,
 }
 
@@ -39,21 +48,22 @@ impl Default for Rules {
     }
 }
 
-/// What the leader knows at one look.
+/// The leader's view of the cluster's members at the time of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sight {
-    /// The members that the leader does not hear.
+    /// The members that the leader is not currently hearing from.
     pub away: BTreeSet<RaftId>,
-    /// The members that count as down in the log. Only these are cleaned.
+    /// The members that the replicated state marks as down. Autoclean gives up on a member only if
+    /// the member is already marked as down.
     pub down: BTreeSet<RaftId>,
-    /// Number of members that are not cleaned, with those that are away. Members that are joining
-    /// or leaving do not count.
+    /// Number of members, whether they are reachable or not. Members with the status `joining`,
+    /// `leaving` or `cleaned` are not counted.
     pub members: usize,
-    /// Whether another change of a member's status is underway.
+    /// Whether another change to a member's status is in progress.
     pub is_changing: bool,
 }
 
-/// Measures how long each member has been away.
+/// Measures how long each member has been unreachable.
 #[derive(Debug, Default)]
 pub struct Autoclean {
     looked: Option<Instant>,
@@ -61,17 +71,20 @@ pub struct Autoclean {
 }
 
 impl Autoclean {
-    /// Forgets all measured times. Call this when the node is not the leader, or has no quorum.
+    /// Forgets how long each member has been unreachable. Only a leader with a quorum measures
+    /// downtime, so call this method whenever the node is not the leader or has no quorum.
     pub fn reset(&mut self) {
         *self = Self::default();
     }
 
-    /// How long the leader has missed this member.
+    /// Returns how long a member has been unreachable from the leader, or `None` if it was
+    /// reachable at the last check.
     pub fn missed(&self, id: RaftId) -> Option<Duration> {
         self.away.get(&id).copied()
     }
 
-    /// Continues the measurement, and returns the member that must be cleaned now.
+    /// Updates the downtime of each unreachable member. If a member has been unreachable for too
+    /// long, returns its id, so that the cluster can stop waiting for that member.
     pub fn look(&mut self, now: Instant, rules: Rules, sight: &Sight) -> Option<RaftId> {
         let passed = self.looked.map(|before| now.since(before));
         let passed = passed.filter(|passed| *passed <= PAUSE_MAX).unwrap_or(Duration::ZERO);
@@ -101,7 +114,9 @@ mod tests {
         Sight { down: away.clone(), away, members, is_changing: false }
     }
 
-    /// Looks every second in the given seconds. Returns when a member must be cleaned.
+    /// Runs the check for unreachable members once per second, over the time range `seconds`. The
+    /// function returns as soon as a member has exceeded the downtime limit. The result is the time
+    /// of the last check and the member's id.
     fn run(
         clean: &mut Autoclean,
         seconds: core::ops::Range<u64>,

@@ -1,12 +1,15 @@
 //! Remembers the addresses at which the members of a cluster can be reached.
 //!
-//! Each address belongs to one start of one member. The member's Raft id, its key and its number of
-//! starts identify this start. A restarted member can have a new address, and another node can then
-//! have the old address. If two reports about a member differ, the book keeps the report about the
-//! later start. A report can come from the log, from the member itself or from a third node.
+//! A member's network address can change whenever the member restarts. Each entry in the address
+//! table therefore records the member's boot counter, in addition to its Raft id and public key. A
+//! member can restart with a new address, and a different node can then take over the old address.
+//! When two reports of a member's address conflict, the report with the higher boot counter wins. A
+//! node learns a member's address from the Raft log, from the member itself or from any other node.
 //!
-//! A member can also answer at an address that it does not announce. For example, its settings can
-//! still contain the earlier address of its machine. The book then keeps both addresses.
+//! A member might also be reachable at an address other than the one that it announces. For
+//! example, a member announces the wrong address if its machine has moved and its settings have not
+//! been updated. In that case, this module stores both the member's announced address and the
+//! address at which the member was actually reached.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +18,14 @@ use minicbor::{Decode, Encode};
 use crate::RaftId;
 use crate::identity::NodeKey;
 
-/// Maximum number of members in the address book. A cluster has at most nine members, and the book
-/// deletes removed members.
+/// Maximum number of cluster members whose network addresses a node stores. This limit is generous:
+/// a cluster has at most nine members, and the addresses of removed members are deleted.
 pub const PLACES_MAX: usize = 32;
-/// Maximum length of an address in the book, in bytes. The longest DNS name has 253 bytes.
+/// Maximum length of a member's stored network address, in bytes. The longest DNS name has 253
+/// bytes.
 pub const ADDRESS_LEN_MAX: usize = 300;
 
-/// The addresses at which a member can be reached after one of its starts.
+/// The network addresses of one cluster member, valid until that member restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Place {
     /// The member's Raft id.
@@ -30,13 +34,14 @@ pub struct Place {
     /// The identity key of the member's node.
     #[n(1)]
     pub key: NodeKey,
-    /// Number of the member's start, counted from 1; 0 if the number is unknown.
+    /// The member's boot counter, starting at 1. The value 0 means that the counter is unknown.
     #[n(2)]
     pub boot: u64,
     /// Address that the member announces, in the form `host:port`.
     #[n(3)]
     pub address: String,
-    /// Another address at which a node has reached the member, in the form `host:port`.
+    /// An address at which the member was actually reached, if that differs from the announced
+    /// address. The format is `host:port`.
     #[n(4)]
     pub found: Option<String>,
 }
@@ -48,19 +53,20 @@ impl Place {
     }
 }
 
-/// The address book of a cluster. For each member, the book contains the addresses since the latest
-/// known start.
+/// A table of the network addresses of all cluster members. When a member restarts, its new
+/// addresses replace the old ones.
 #[derive(Clone, Debug, Default)]
 pub struct Book {
     places: BTreeMap<(RaftId, NodeKey), Place>,
-    /// Number of changes to the book so far.
+    /// Counts the changes made to this address table.
     edition: u64,
 }
 
 impl Book {
-    /// Adds a report about a member, unless the book has a report about a later start.
+    /// Stores a member's reported addresses. An outdated report, whose boot counter is lower than
+    /// the stored one, is ignored.
     ///
-    /// * Returns whether the book has changed.
+    /// * Returns whether the address table changed.
     pub fn enter(&mut self, place: Place) -> bool {
         let name = (place.raft_id, place.key);
         let has_room = self.places.len() < PLACES_MAX;
@@ -70,8 +76,11 @@ impl Book {
                 *known = place;
                 true
             }
-            // Accept a second address from another node only if this node knows none. Otherwise two
-            // nodes with different addresses would exchange them forever.
+            // A member announces its own address, but another node might report that it reached the
+            // member at a different address. Keep only the first alternative address that is
+            // reported. For example, nodes A and B might each connect to node C through a different
+            // address. If each node's report overwrote the previous one, the stored address would
+            // alternate between the two addresses forever.
             Some(known) if place.boot == known.boot && known.found.is_none() => {
                 known.found = place.found.filter(|found| *found != known.address);
                 known.found.is_some()
@@ -87,9 +96,9 @@ impl Book {
         changes
     }
 
-    /// Records that this node has reached a member at the address `at`.
+    /// Records an address at which this node has successfully contacted a member.
     ///
-    /// * Returns whether the book has changed.
+    /// * Returns whether the address table changed.
     pub fn find(&mut self, raft_id: RaftId, key: NodeKey, at: &str) -> bool {
         let Some(known) = self.places.get_mut(&(raft_id, key)) else { return false };
         if known.address == at || known.found.as_deref() == Some(at) || at.len() > ADDRESS_LEN_MAX {
@@ -100,25 +109,28 @@ impl Book {
         true
     }
 
-    /// Deletes the members whose Raft ids `is_gone` selects.
+    /// Calls `is_gone` with each member's Raft id, and deletes the member's addresses if the result
+    /// is `true`.
     pub fn forget(&mut self, is_gone: impl Fn(RaftId) -> bool) {
         self.places.retain(|(raft_id, _), _| !is_gone(*raft_id));
     }
 
-    /// Returns all members in the book, ordered by Raft id.
+    /// Returns the stored addresses of all members, ordered by Raft id.
     pub fn places(&self) -> impl Iterator<Item = &Place> {
         self.places.values()
     }
 
-    /// Returns the number of changes to the book so far. After a change, the other nodes need the
-    /// new addresses.
+    /// Returns how many times this address table has changed. After each change, this node needs to
+    /// send its table of member addresses to the other nodes.
     pub fn edition(&self) -> u64 {
         self.edition
     }
 
-    /// Returns the possible addresses of a member. The most promising address comes first.
+    /// Returns the possible addresses of a member. The addresses are in the order in which they
+    /// should be tried.
     ///
-    /// * `listed`: the member's address in the log, which can be older than the book.
+    /// * `listed`: the address that the Raft log records for the member. This address might be
+    ///   outdated.
     pub fn addresses(&self, raft_id: RaftId, key: NodeKey, listed: &str) -> Vec<String> {
         let place = self.places.get(&(raft_id, key));
         let known = place.into_iter().flat_map(|place| place.found.iter().chain([&place.address]));

@@ -1,9 +1,10 @@
-//! Compares the wall clocks of the members, and finds out which clocks are right.
+//! Compares the wall clocks of the cluster members, and determines which clocks agree with the
+//! majority.
 //!
-//! Several times a second, each node asks every other member whether it is alive. The answer
-//! contains the time on the other member's wall clock. [`Reading`] computes the difference between
-//! the two clocks from this answer. Of all readings in the last few seconds, the most exact reading
-//! counts.
+//! Each node pings every other member several times a second. The response to a ping contains the
+//! responder's wall-clock time. From each ping response, a node computes how far the responder's
+//! clock differs from its own (see [`Reading`]). A node measures each member's clock repeatedly,
+//! and uses the most precise result from the last few seconds.
 //!
 //! All differences between clocks are in microseconds. A difference is positive if the clock is
 //! ahead.
@@ -14,15 +15,18 @@ use clock::{Duration, Instant, Now, WallTime};
 
 use crate::RaftId;
 
-/// Maximum difference between two clocks that count as equal.
+/// Two clocks are considered to agree if they differ by no more than this duration.
 pub const APART_MAX: Duration = Duration::from_secs(2);
-/// A clock that was reported as wrong counts as right again up to this difference. The limit is
-/// lower than [`APART_MAX`], so a clock near [`APART_MAX`] is not reported repeatedly.
+/// The warning about a wrong clock is cleared when the clock's error drops to this value or below.
+/// The warning is raised at a larger error, [`APART_MAX`]. The gap between the two thresholds keeps
+/// the warning from flapping.
 const RIGHT_AGAIN: Duration = Duration::from_secs(1);
-/// Time after which a less exact reading replaces a more exact reading.
+/// Maximum age of a clock measurement. When a measurement reaches this age, any new measurement
+/// replaces it, even a less precise one.
 const READING_KEPT: Duration = Duration::from_secs(10);
-/// How long the state time must be ahead of the members' clocks before the leader sets it back.
-/// After a start without a battery clock, a computer usually gets the right time sooner.
+/// If the cluster's replicated time is ahead of the members' clocks, the leader waits this long
+/// before setting it back. The delay is usually long enough for a computer without a battery-backed
+/// clock to obtain the correct time after booting.
 const SET_BACK_AFTER: Duration = Duration::from_secs(120);
 
 fn is_within(difference: i64, limit: Duration) -> bool {
@@ -32,52 +36,57 @@ fn is_within(difference: i64, limit: Duration) -> bool {
 /// Converts a difference between two clocks from microseconds to seconds, with three decimals.
 pub fn seconds(difference: i64) -> f64 {
     let size = Duration::from_millis(difference.unsigned_abs() / 1_000).as_secs_f64();
-    // A subtraction from zero never gives -0.
+    // Subtract from zero instead of negating, so that the result is never -0.
     if difference < 0 { 0.0 - size } else { size }
 }
 
-/// Returns whether a clock agrees with a majority of the members' clocks, itself included. The
-/// clock of a single node is always right.
+/// Returns whether a member's clock agrees with the clocks of a majority of the members. The member
+/// itself counts towards the majority. In a single-node cluster, the clock is always considered
+/// correct.
 ///
-/// * `own`: time by which the judged clock is ahead of a reference clock, in microseconds. Any
-///   clock can be the reference, for example the clock of this node.
-/// * `others`: time by which each other member's clock is ahead of the same reference clock.
-///   `None`: the time is unknown. An unknown clock agrees with no other clock.
+/// * `own`: the offset of the clock being checked, in microseconds. A positive offset means that
+///   the clock is ahead. All offsets are relative to one reference clock. Any clock can be the
+///   reference, for example the clock of this node.
+/// * `others`: the clock offsets of all the other members. `None` means that the member's clock
+///   offset is unknown. A member with an unknown clock offset does not count towards the majority.
 pub fn is_clock_right(own: i64, others: &[Option<i64>]) -> bool {
     let known = others.iter().flatten();
     let agree = known.filter(|other| is_within(own.saturating_sub(**other), APART_MAX)).count();
     agree + 1 > others.len().div_ceil(2)
 }
 
-/// One reading of another member's wall clock.
+/// One measurement of another member's wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reading {
     /// The time that the other member's clock showed.
     wall: WallTime,
-    /// Time on this node's monotonic clock in the middle of the round trip. The error of the
-    /// reading is at most half of the round trip.
+    /// The midpoint of the request's round trip, on this node's monotonic clock. The other member
+    /// read its clock at some point during the round trip. Using the midpoint of the round trip
+    /// limits the error to half the round-trip time.
     at: Instant,
     round_trip: Duration,
 }
 
 impl Reading {
-    /// Creates a reading from an answer of the other member.
+    /// Creates a clock measurement from the wall-clock time in another member's response.
     ///
-    /// * `asked`, `answered`: times at which this node sent the request and received the answer.
+    /// * `asked`, `answered`: the times at which this node sent the request and received the
+    ///   response.
     pub fn new(wall: WallTime, asked: Instant, answered: Instant) -> Self {
         let round_trip = answered.since(asked);
         Self { wall, at: asked + round_trip / 2, round_trip }
     }
 
-    /// Returns the time by which the other clock is ahead of this node's clock, in microseconds.
+    /// Returns how far the other member's clock is ahead of this node's clock, in microseconds.
     pub fn ahead(&self, now: Now) -> i64 {
         let theirs = self.wall.saturating_add(now.instant.since(self.at));
         theirs.unix_micros().saturating_sub(now.wall.unix_micros())
     }
 
-    /// Returns the better of two readings of the same clock. The newer reading is better if it is
-    /// more exact or if the clock was set in between. After ten seconds, the newer reading is
-    /// always better.
+    /// Chooses which of two measurements of the same clock to keep. The function keeps the newer
+    /// measurement unless the older measurement had a shorter round-trip time. If the remote clock
+    /// has jumped between the two measurements, the older measurement is obsolete and is always
+    /// discarded. A measurement that is at least ten seconds old is always replaced by the new one.
     #[must_use]
     pub fn or_better(self, newer: Self) -> Self {
         let age = newer.at.since(self.at);
@@ -92,13 +101,14 @@ impl Reading {
 /// The clocks of all members, compared with a reference clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Comparison {
-    /// The member whose clock is the reference.
+    /// The member whose clock all other clocks are compared with.
     pub reference: RaftId,
-    /// Whether the reference clock is right. If no member's clock is right, the comparing node's
-    /// clock is the reference.
+    /// True if a majority of the members' clocks agree with the reference clock. If the members'
+    /// clocks differ so much that no majority agrees, this node uses its own clock as the
+    /// reference.
     pub is_right: bool,
-    /// Time by which each member's clock is ahead of the reference clock, in microseconds. `None`:
-    /// the time is unknown.
+    /// How far each member's clock is ahead of the reference clock, in microseconds. `None` means
+    /// that the member's clock offset is unknown.
     pub ahead: BTreeMap<RaftId, Option<i64>>,
 }
 
@@ -106,8 +116,8 @@ impl Comparison {
     /// Compares the clocks of all members.
     ///
     /// * `me`: the node that compares the clocks.
-    /// * `others`: time by which each other member's clock is ahead of this node's clock, in
-    ///   microseconds.
+    /// * `others`: the other members' clock offsets relative to this node's clock, in microseconds.
+    ///   A positive offset means that the member's clock is ahead.
     pub fn new(me: RaftId, others: &BTreeMap<RaftId, Option<i64>>) -> Self {
         let mut ahead = others.clone();
         ahead.insert(me, Some(0));
@@ -125,23 +135,22 @@ impl Comparison {
         Self { reference, is_right: right.is_some(), ahead }
     }
 
-    /// Returns the members with wrong clocks, and the time by which each clock is ahead of the
-    /// reference.
+    /// Returns the id and the clock offset of each member whose clock is wrong.
     pub fn wrong(&self) -> impl Iterator<Item = (RaftId, i64)> {
         let known = self.ahead.iter().filter_map(|(id, ahead)| Some((*id, (*ahead)?)));
         known.filter(|(_, ahead)| !is_within(*ahead, APART_MAX))
     }
 }
 
-/// The members whose clocks this node has reported as wrong.
+/// The set of members for which this node has raised a clock warning.
 #[derive(Debug, Default)]
 pub struct Reported(BTreeSet<RaftId>);
 
 impl Reported {
-    /// Updates the list of wrong clocks from a new comparison.
+    /// Raises and clears clock warnings, based on the latest comparison of the members' clocks.
     ///
-    /// * Returns the members whose clocks have become wrong (`true`) or right again (`false`). A
-    ///   clock with an unknown time does not change.
+    /// * Returns an `(id, is_wrong)` pair for each member whose clock warning has just been raised
+    ///   or cleared. A member whose clock has not been measured is left out of the result.
     pub fn update(&mut self, now: &Comparison) -> Vec<(RaftId, bool)> {
         self.0.retain(|id| now.ahead.contains_key(id));
         let mut news = Vec::new();
@@ -161,17 +170,20 @@ impl Reported {
     }
 }
 
-/// Decides when the leader must set the state time back. An earlier leader with a wrong clock can
-/// have set the state time too far ahead.
+/// Detects that the cluster's replicated wall-clock time is too far ahead, and decides when the
+/// leader must correct it. The cluster's replicated time is taken from the leader's wall clock. A
+/// previous leader with a fast clock might have pushed the replicated time into the future.
 #[derive(Debug, Default)]
 pub struct SetBack {
-    /// Time since which the state time has been ahead of this node's clock without interruption.
+    /// When this node first noticed that the cluster's time is ahead of the local clock. Reset to
+    /// `None` whenever the condition clears.
     since: Option<Instant>,
 }
 
 impl SetBack {
-    /// Returns whether the leader must set the state time back to this node's wall clock. Call this
-    /// function regularly.
+    /// Returns whether the leader must now move the cluster's shared wall clock backwards. The
+    /// function returns true when the cluster's time has stayed ahead of this node's clock for two
+    /// minutes (`SET_BACK_AFTER`). Call this function regularly.
     ///
     /// * `is_right`: the result of [`is_clock_right`] for this node's clock.
     pub fn is_due(&mut self, now: Now, state_time: WallTime, is_right: bool) -> bool {

@@ -1,18 +1,18 @@
 //! Checks the cluster cookie, the secret that all nodes of a cluster share.
 //!
-//! A node that knows the cookie can become a member of the cluster. An attacker can record a
-//! handshake and then guess the cookie offline. To prevent offline guessing, a node refuses a
-//! well-known or guessable cookie when it starts. For a refused cookie, the error message names the
-//! command that makes a good one.
+//! Any node that knows this shared secret can join the cluster. An attacker can record a handshake
+//! and then guess the cookie offline. To defeat offline guessing, a node refuses to start with a
+//! well-known or guessable cluster cookie. When a cluster cookie is rejected, the error message
+//! names the command that generates a strong cookie.
 
 use core::fmt::Write as _;
 
-/// Minimum estimated strength of a cookie, in bits.
+/// Minimum entropy that a cluster cookie must have, in bits, as estimated by `strength_bits`.
 pub const COOKIE_BITS_MIN: u32 = 128;
-/// Maximum length of a cookie, in bytes.
+/// Maximum length of a cluster cookie, in bytes.
 pub const COOKIE_LEN_MAX: usize = 1_024;
 
-/// Well-known cookies in lower case: defaults of installations, and examples in tutorials.
+/// Well-known cluster cookies, in lowercase, taken from software defaults and tutorial examples.
 const KNOWN: [&str; 28] = [
     "admin",
     "changeme",
@@ -44,45 +44,46 @@ const KNOWN: [&str; 28] = [
     "vernemq",
 ];
 
-/// The reasons why a cookie is refused. The error texts say what an operator can do.
+/// The reasons why a cluster cookie can be rejected. Each error message tells the operator how to
+/// fix the problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CookieError {
-    /// The cookie is empty.
+    /// The cluster cookie is empty.
     #[error("the cluster cookie is empty: make one with `tern cluster cookie new`")]
     Empty,
-    /// The cookie is a published default of some software.
+    /// The cluster cookie is a well-known default, such as `changeme`.
     #[error(
         "this cluster cookie is a published default that anybody would try first: make one with \
          `tern cluster cookie new` and give it to every node"
     )]
     Known,
-    /// The cookie contains a control character, for example a line break.
+    /// The cluster cookie contains a control character, such as a line break.
     #[error(
         "the cluster cookie has a control character (a line break?): it is one line of text; make \
          one with `tern cluster cookie new`"
     )]
     Control,
-    /// The cookie has more than [`COOKIE_LEN_MAX`] bytes.
+    /// The cluster cookie is longer than [`COOKIE_LEN_MAX`] bytes.
     #[error(
         "the cluster cookie has {0} bytes, at most {COOKIE_LEN_MAX} are taken: make one with \
          `tern cluster cookie new`"
     )]
     TooLong(usize),
-    /// The cookie is too easy to guess.
+    /// The cluster cookie is too easy to guess.
     #[error(
         "the cluster cookie is worth about {bits} bits, {COOKIE_BITS_MIN} are needed: make one \
          with `tern cluster cookie new` and give it to every node"
     )]
     Weak {
-        /// Estimated strength of the cookie, in bits.
+        /// Estimated entropy of the cluster cookie, in bits.
         bits: u32,
     },
 }
 
-/// Checks whether `text` is good enough to be the cookie of a cluster.
+/// Checks whether `text` is acceptable as the cluster cookie, the secret that the nodes share.
 ///
-/// A text with a line break is refused. If the cookie comes from a file, the caller must first
-/// remove the line break at its end.
+/// Text that contains a line break is rejected. If the cookie was read from a file, the caller must
+/// first strip the trailing newline.
 pub fn judge_cookie(text: &str) -> Result<(), CookieError> {
     if text.trim().is_empty() {
         return Err(CookieError::Empty);
@@ -102,7 +103,7 @@ pub fn judge_cookie(text: &str) -> Result<(), CookieError> {
     }
 }
 
-/// Makes a cookie of 64 hexadecimal digits from 32 random bytes.
+/// Generates a cluster cookie of 64 hexadecimal digits from 32 random bytes.
 pub fn cookie_from_random(random: [u8; 32]) -> String {
     let mut text = String::with_capacity(64);
     for byte in random {
@@ -112,21 +113,25 @@ pub fn cookie_from_random(random: [u8; 32]) -> String {
     text
 }
 
-/// Estimates the strength of a text in bits.
+/// Estimates how hard a text is to guess, in bits of entropy.
 ///
-/// Each character adds a number of bits: the binary logarithm of the alphabet's size. The alphabet
-/// consists of all kinds of characters that occur in the text. The kinds of characters are 10
-/// digits, 26 small letters, 26 capital letters and 33 signs. If all characters are hexadecimal
-/// digits of one case, the alphabet has 16 characters. A character counts less in the following
-/// cases:
-/// * After the first letter of a word, each letter counts only 2 bits. A word has four or more
-///   letters. A word has only capitals, only small letters, or small letters after a first capital.
-///   A word of four letters or more therefore counts about 11 bits, like a random choice from 2,048
-///   words. The function does not search for words in a text of hexadecimal digits.
-/// * Separators (`-`, `_`, `:`, space) count 0 bits.
-/// * If a group of three characters occurs again in the text, the last character of the repetition
-///   counts 0 bits.
-/// * In a run such as `111` or `abc`, only the first two characters count.
+/// A character that is picked at random from an alphabet of N characters has log2(N) bits of
+/// entropy. The alphabet size depends on which kinds of character occur in the string. For example,
+/// a text of digits and lowercase letters has an alphabet of 36 characters. Digits add 10 to the
+/// alphabet size, lowercase letters 26, uppercase letters 26, and symbols 33. As an exception, the
+/// alphabet size is 16 for a hexadecimal string that contains digits and letters of a single case,
+/// such as `3fa9`. Predictable characters contribute less to the entropy estimate:
+/// * Words are easier to guess than random letters. The first letter of a word is scored like a
+///   random character, but each later letter adds only 2 bits of entropy. A word is defined as four
+///   or more consecutive letters in the style `word`, `Word` or `WORD`. For example, a four-letter
+///   word has about 11 bits of entropy: 5 for the first letter and 2 for each of the other three.
+///   For comparison, a word picked at random from a list of 2,048 has 11 bits of entropy. The
+///   function does not look for words in hexadecimal strings.
+/// * Separators (`-`, `_`, `:`, space) add no entropy.
+/// * A character adds no entropy if it completes a three-character sequence that has already
+///   occurred in the string. For example, the last character of `x7q-x7q` adds no entropy, because
+///   it completes a repetition of `x7q`.
+/// * In a predictable sequence such as `111` or `abc`, only the first two characters add entropy.
 pub fn strength_bits(text: &str) -> u32 {
     let chars: Vec<char> = text.chars().collect();
     let alphabet = alphabet_bits(&chars);
@@ -137,8 +142,8 @@ pub fn strength_bits(text: &str) -> u32 {
         (false, false) => alphabet,
     };
     let bits: f64 = (0..chars.len()).map(worth).sum();
-    // The result fits into 32 bits, because a cookie has at most 1,024 characters of at most 7
-    // bits.
+    // The cast to `u32` is safe: a cookie has at most 1,024 characters, each worth at most 7 bits,
+    // so the sum is at most 7,168.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let whole = bits as u32;
     whole
@@ -166,7 +171,8 @@ fn alphabet_bits(chars: &[char]) -> f64 {
     f64::from(size.max(1)).log2()
 }
 
-/// Marks every letter of a word except the first one.
+/// Returns one flag per character. The flag is true for every letter of a word except the first. An
+/// attacker can guess the rest of a word more easily than its first letter.
 fn word_letters(chars: &[char]) -> Vec<bool> {
     let mut marks = vec![false; chars.len()];
     let mut start = 0;
@@ -183,7 +189,10 @@ fn word_letters(chars: &[char]) -> Vec<bool> {
         if len >= 4 {
             marks[start + 1..start + len].fill(true);
         }
-        // A word can begin with the last of two or three capitals: `ABWord` contains `Word`.
+        // Two or three capital letters in a row do not count as a word, because the minimum word
+        // length is four. However, the last of several capitals might begin a word, like the `W` in
+        // `ABWord`. At the start of `ABWord`, for example, advance by only one character. Skipping
+        // all three capitals would miss `Word`.
         start += if capitals > 1 && len < 4 { 1 } else { len.max(1) };
     }
     marks
@@ -208,7 +217,8 @@ mod tests {
 
     use super::*;
 
-    /// Encodes bytes in base64 without padding, as other tools do for their cookies.
+    /// Encodes bytes in base64 without padding, a format that other tools use for generated
+    /// secrets.
     fn base64(bytes: &[u8]) -> String {
         const SIGNS: &[u8; 64] =
             b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -262,7 +272,8 @@ mod tests {
             "Tr0ub4dor&3",
             "12345678901234567890123456789012345678901234567890",
             "äöüäöüäöüäöü",
-            // This cookie of fifteen random bytes in hexadecimal has only 120 bits.
+            // Fifteen random bytes in hexadecimal: 120 bits of entropy, just short of the
+            // required 128.
             "9f86d081884c7d659a2feaa0c55ad0",
         ];
         for text in table {

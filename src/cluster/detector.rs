@@ -1,16 +1,19 @@
-//! Finds out which members are alive, with the help of the other members.
+//! A failure detector that determines which cluster members are alive, using direct and indirect
+//! pings.
 //!
-//! Every byte that a member sends is a sign of life. The node pings a member that has become
-//! silent. If the member does not answer the ping, it is *suspected*. The node reports a suspected
-//! member at once, and asks two other members to ping it. A member is *down* when it has given no
-//! sign of life for the whole tick time. One sign of life makes a suspected or down member alive
-//! again. The method is SWIM (Das, Gupta, Motivala 2002) without gossip. Gossip is not needed,
-//! because every member has a link to every other member.
+//! Any byte received from a member is evidence that the member is alive. The node pings a member
+//! that has become silent. If the member does not answer the ping, it is *suspected*. When a member
+//! becomes suspected, the detector reports this immediately and asks two other members to ping it.
+//! A member is declared *down* when it has shown no sign of life for the failure timeout
+//! (`cluster.ticktime`). Any sign of life from a suspected or down member marks that member as
+//! alive again. The algorithm is SWIM (Das, Gupta, Motivala 2002) without gossip. Gossip is not
+//! needed, because every member has a link to every other member.
 //!
-//! The node pings a member that has been silent for a quarter of the tick time. After three eighths
-//! of the tick time, the member is suspected, and the node asks two other members about it. The
-//! node repeats its pings and questions after each further eighth of the tick time. A member that
-//! is silent for the whole tick time is down.
+//! A member is pinged when it has been silent for a quarter of the failure timeout. When a member
+//! has been silent for 3/8 of the failure timeout, it is suspected of having failed. The failure
+//! detector then asks two other members to ping the suspected member. The direct and indirect pings
+//! are repeated at intervals of 1/8 of the failure timeout. When the full failure timeout has
+//! elapsed, the silent member is declared down.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -22,38 +25,42 @@ use crate::RaftId;
 
 /// Default value of the setting `cluster.ticktime`.
 pub const TICKTIME_DEFAULT: Duration = Duration::from_secs(10);
-/// Minimum value of the tick time. A ping and its answer must fit into an eighth of the tick time.
+/// Minimum value of the failure timeout, `cluster.ticktime`. The round trip of a ping must take no
+/// longer than 1/8 of the failure timeout.
 pub const TICKTIME_MIN: Duration = Duration::from_millis(800);
-/// Number of other members that the node asks in each round about a suspected member.
+/// Number of members that are asked to ping a suspected member in each round of indirect pings.
 const PROBES: usize = 2;
 
 /// An action that the caller must carry out, or a report about the state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The member is down: it has given no sign of life for the whole tick time.
+    /// The member is down: it has shown no sign of life for the failure timeout
+    /// (`cluster.ticktime`).
     Down {
         /// The member that is down.
         node: RaftId,
     },
-    /// Send a ping to this member, to which it must answer.
+    /// Send a ping to the given member, which must respond.
     Ping {
-        /// The member that gets the ping.
+        /// The member to ping.
         to: RaftId,
     },
-    /// Ask the member `via` to ping the member `target`. The time limit for the answer of `via` is
-    /// a quarter of the tick time.
+    /// Ask the member `via` to ping the member `target`. The result of an indirect ping must arrive
+    /// within a quarter of the failure timeout (`cluster.ticktime`).
     ProbeVia {
-        /// The member that is asked to ping the silent one.
+        /// The member that is asked to send a ping on this node's behalf.
         via: RaftId,
-        /// The silent member.
+        /// The unresponsive member that is to be pinged.
         target: RaftId,
     },
-    /// The member is silent, or its connection was lost. A suspected member might still be alive.
+    /// The member is silent, or its connection was lost. The detector suspects that the member has
+    /// failed, but has not yet declared it down.
     Suspected {
         /// The suspected member.
         node: RaftId,
     },
-    /// A member that was suspected or down has given a sign of life.
+    /// A member has turned out to be alive after the detector suspected a failure or declared the
+    /// member down.
     Up {
         /// The member that is alive again.
         node: RaftId,
@@ -65,7 +72,7 @@ pub enum Effect {
 pub enum Life {
     /// There is no sign that the member has failed.
     Alive,
-    /// The member has given no sign of life for the whole tick time.
+    /// The member has shown no sign of life for the failure timeout (`cluster.ticktime`).
     Down,
     /// The member is silent, or its connection was lost.
     Suspected,
@@ -74,19 +81,20 @@ pub enum Life {
 #[derive(Clone, Debug)]
 struct Peer {
     life: Life,
-    /// Time at which this node received the last byte from the member itself.
+    /// The time at which this node last received data directly from the member.
     heard: Instant,
-    /// Time of the member's last sign of life, which came from the member itself or through another
-    /// member.
+    /// The last time at which the member was known to be alive. This time is also updated when
+    /// another node successfully pings the member on this node's behalf.
     sign: Instant,
-    /// Whether the connection to the member was lost, and the member has sent nothing since then.
+    /// True from the time the connection is lost until the member sends data again.
     is_lost: bool,
-    /// Time of the last ping since the member became silent.
+    /// The time at which this node last pinged the member. `None` if no ping has been sent since
+    /// the member went silent.
     pinged: Option<Instant>,
 }
 
-/// Finds out for one node which other members of the cluster are alive. The caller must drain
-/// [`Self::poll_effect`] after each call.
+/// One node's failure detector, which tracks which of the other cluster members are alive. After
+/// calling any method of the detector, the caller must drain [`Self::poll_effect`].
 #[derive(Debug)]
 pub struct Detector {
     me: RaftId,
@@ -97,10 +105,10 @@ pub struct Detector {
 }
 
 impl Detector {
-    /// Creates a detector that watches no members yet.
+    /// Creates a failure detector with an empty set of members.
     ///
-    /// * `ticktime`: time of silence after which a member is down. A tick time below
-    ///   [`TICKTIME_MIN`] is raised to that minimum.
+    /// * `ticktime`: the failure timeout, that is, how long a member can be silent before it is
+    ///   declared down. A timeout shorter than [`TICKTIME_MIN`] is raised to that minimum.
     pub fn new(me: RaftId, ticktime: Duration, seed: [u8; 32]) -> Self {
         Self {
             me,
@@ -111,8 +119,8 @@ impl Detector {
         }
     }
 
-    /// Replaces the list of members that this node observes. A new member counts as alive until it
-    /// has been silent for too long.
+    /// Replaces the set of members that this node monitors. A newly added member is assumed to be
+    /// alive until it has been silent for too long.
     pub fn set_members(&mut self, now: Instant, ids: &BTreeSet<RaftId>) {
         self.peers.retain(|id, _| ids.contains(id));
         let me = self.me;
@@ -127,7 +135,7 @@ impl Detector {
         }
     }
 
-    /// Call this when this node has received a byte from the member `from`.
+    /// Call this method whenever this node receives any data from the member `from`.
     pub fn handle_heard(&mut self, now: Instant, from: RaftId) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.heard = now;
@@ -137,8 +145,9 @@ impl Detector {
         self.sign_of_life(now, from);
     }
 
-    /// Call this when the connection to the member `from` was lost. A member with a lost connection
-    /// is suspected but not yet down, and the node asks other members about it.
+    /// Call this when the connection to the member `from` was lost. After a lost connection, the
+    /// detector suspects that the member has failed, but does not declare it down yet. This node
+    /// then asks other members to ping the disconnected member.
     pub fn handle_lost(&mut self, now: Instant, from: RaftId) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.is_lost = true;
@@ -147,8 +156,9 @@ impl Detector {
         self.judge(now, from);
     }
 
-    /// Call this when the member `via` has reported whether `target` is alive. A negative answer of
-    /// `via` changes nothing, because another member might still reach `target`.
+    /// Call this when the result of an indirect ping arrives. `via` is the member that sent the
+    /// ping, and `target` is the member that was pinged. A failed indirect ping is ignored, because
+    /// other members might still be able to reach the target.
     pub fn handle_probe_answer(&mut self, now: Instant, target: RaftId, via: RaftId, alive: bool) {
         self.handle_heard(now, via);
         if alive {
@@ -156,8 +166,9 @@ impl Detector {
         }
     }
 
-    /// Checks how long each member has been silent. A silent member is first pinged, then
-    /// suspected, and finally down.
+    /// Checks how long each member has been silent. The failure detector first pings a silent
+    /// member. If the member stays silent, the detector marks it as suspected, and eventually
+    /// declares it down.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.forgive_own_sleep(now);
         let ids: Vec<_> = self.peers.keys().copied().collect();
@@ -166,12 +177,14 @@ impl Detector {
         }
     }
 
-    /// The time at which [`Self::handle_timeout`] must be called next, and the reason.
+    /// Returns the time at which [`Self::handle_timeout`] must be called next, and the reason for
+    /// that deadline.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         self.peers.values().map(|peer| self.deadline(peer)).min().map(|at| (at, "silence"))
     }
 
-    /// Returns the next action or report for the caller; `None` if there is none.
+    /// Returns the next ping request or status change for the caller to handle, or `None` if there
+    /// is none.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
@@ -181,15 +194,15 @@ impl Detector {
         self.peers.get(&id).map(|peer| peer.life)
     }
 
-    /// The members that are neither suspected nor down.
+    /// Returns the members that are considered alive, that is, neither suspected nor down.
     pub fn alive(&self) -> BTreeSet<RaftId> {
         let alive = self.peers.iter().filter(|(_, peer)| peer.life == Life::Alive);
         alive.map(|(id, _)| *id).collect()
     }
 
-    /// If this node's process was paused, adds the length of the pause to the time of each member's
-    /// last message. A paused node could not receive anything, so the silence of the other members
-    /// means nothing.
+    /// Detects whether this node's process was paused. After the process resumes, the function
+    /// extends every member's timeout by the time spent paused. A paused node cannot receive
+    /// anything, so silence during the pause is no evidence that another member has failed.
     fn forgive_own_sleep(&mut self, now: Instant) {
         let Some((due, _)) = self.poll_timeout() else { return };
         let late = now.since(due);
@@ -235,8 +248,8 @@ impl Detector {
         }
     }
 
-    /// Asks other members to ping `target`. Each time, the node chooses the members to ask at
-    /// random among those that are alive.
+    /// Asks other members to ping the unresponsive member `target`. Each call randomly picks which
+    /// of the live cluster members will send the pings.
     fn ask_others(&mut self, target: RaftId) {
         let alive = self.peers.iter().filter(|(id, p)| **id != target && p.life == Life::Alive);
         let mut others: Vec<RaftId> = alive.map(|(id, _)| *id).collect();
@@ -258,7 +271,8 @@ impl Detector {
 }
 
 impl Peer {
-    /// Returns whether the connection was lost, and this node has sent no ping since then.
+    /// Returns `true` if the connection to the member was lost and no ping has been sent since the
+    /// loss.
     fn newly_lost(&self) -> bool {
         self.is_lost && self.pinged.is_none()
     }

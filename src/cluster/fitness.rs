@@ -1,61 +1,77 @@
-//! Ranks the voters by how well each voter can lead the cluster. This module also decides whether
-//! the log must refuse commands because too many disks are full.
+//! Ranks the Raft voters by their suitability as leader. This module also decides whether the
+//! cluster must reject commands because too many disks are full.
 //!
-//! A voter with a full disk or a wrong clock can still lead if there is no better voter. If only a
-//! voter with a full disk has all log entries, that voter leads until another voter has caught up.
-//! The leader then transfers the leadership once.
+//! A voter with a full disk or a wrong clock is still allowed to be leader if no better candidate
+//! exists. For example, a leader with a full disk stays in office if no other voter's log is up to
+//! date. As soon as a voter with free disk space has caught up, that voter replaces the leader
+//! whose disk is full. The leadership does not move back.
 
 use crate::RaftId;
 use crate::steward::PROMOTE_LAG_MAX;
 
-/// The properties of one voter, as far as this node knows them.
+/// What this node knows about one Raft voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Voter {
     /// The voter's Raft id.
     pub id: RaftId,
-    /// Whether the voter has answered recently.
+    /// Whether the voter has responded recently.
     pub is_alive: bool,
-    /// Number of log entries that the voter lacks. `None`: the number is unknown, because only the
-    /// leader knows it.
+    /// Number of log entries by which the voter lags behind. `None` if the lag is unknown; only the
+    /// leader tracks replication lag.
     pub lag: Option<u64>,
     /// Whether the voter's disk is full.
     pub disk_full: bool,
-    /// Whether the voter's wall clock is right. `None`: the clock is unknown, and counts as right.
+    /// Whether the voter's wall clock is correct. If the field is `None` (unknown), the voter's
+    /// clock is assumed to be correct.
     pub clock_right: Option<bool>,
-    /// Whether the voter only votes, and serves no device.
+    /// Whether the node is a witness, which votes in Raft but does not serve any devices.
     pub is_witness: bool,
-    /// Number of voters that have not answered this voter recently. `None`: the number is unknown.
+    /// Number of other voters that have not responded to this voter recently. `None` if that count
+    /// is unknown.
     pub unheard: Option<u64>,
 }
 
 impl Voter {
-    /// Returns the reasons why another voter should lead, the more important reason first. The log
-    /// of a voter with a full disk can stop at any moment.
+    /// Checks three conditions that would make this voter a poor leader, and returns the results
+    /// with the most serious condition first. The result is the tuple
+    /// `(disk_full, clock_wrong, is_witness)`. A witness is a node that only votes. A full disk is
+    /// the worst condition for a leader, because appending to the Raft log might fail at any
+    /// moment.
     fn flaws(&self) -> (bool, bool, bool) {
         (self.disk_full, self.clock_right == Some(false), self.is_witness)
     }
 
-    /// Returns the reasons why another voter should take over from a leader that works. Members
-    /// that the leader does not hear cannot propose frames. Another voter may hear them.
+    /// Returns a sort key that the current leader uses to decide whether another voter would be a
+    /// better leader. The voter with the smallest key is the preferred leader. The sort key
+    /// penalizes a voter for each peer that has not responded to it recently. If the leader cannot
+    /// receive messages from a member, the cluster cannot commit the uplinks that the member
+    /// proposes. Transferring leadership to a better-connected voter can solve this problem.
     ///
-    /// Elections ignore who hears whom. When a leader has died, the voters notice it at different
-    /// times, and must still agree whose turn it is.
+    /// When the leader is lost, the voters take turns to run for election. The order in which
+    /// voters become candidates does not depend on how many peers each voter can reach. Every voter
+    /// computes the order of candidates independently, and all must get the same result. After a
+    /// leader crashes, the voters can disagree about who is reachable, because each voter notices
+    /// the crash at a different time.
     fn flaws_as_leader(&self) -> (bool, bool, u64, bool) {
         let (disk_full, clock_wrong, is_witness) = self.flaws();
         (disk_full, clock_wrong, self.unheard.unwrap_or(u64::MAX), is_witness)
     }
 
-    /// Returns whether the voter has almost all log entries. During a transfer of the leadership,
-    /// the cluster accepts no commands until the new leader has all entries.
+    /// Returns whether the voter's log is nearly up to date, lagging by fewer than
+    /// `PROMOTE_LAG_MAX` entries. During a leadership transfer, the cluster accepts no commands
+    /// until the new leader has received every log entry.
     fn is_level(&self) -> bool {
         self.lag.is_some_and(|lag| lag < PROMOTE_LAG_MAX)
     }
 }
 
-/// Sorts the voters. The voter that should lead comes first.
+/// Sorts the voters by their suitability as leader. The best candidate comes first.
 ///
-/// The criteria are, in this order: recent answers, an almost complete log, free disk space, a
-/// right clock, more than a vote, and the number of missing log entries.
+/// Voters that have responded recently come first. Next, voters are sorted by three criteria, in
+/// this order: whether the voter's log is nearly up to date, whether its disk has free space, and
+/// whether its clock is correct. If two voters tie on these criteria, an ordinary node ranks higher
+/// than a witness (a node that only votes). Ties are broken in favour of the voter with the
+/// smallest replication lag.
 pub fn rank(voters: &mut [Voter]) {
     voters.sort_by_key(|one| {
         let lag = one.lag.unwrap_or(u64::MAX);
@@ -63,17 +79,18 @@ pub fn rank(voters: &mut [Voter]) {
     });
 }
 
-/// Chooses the voter that takes over when the leader `me` must stop leading.
+/// Chooses the voter that takes over when the leader `me` must step down.
 ///
-/// * Returns `None` if no other voter has answered recently.
+/// * Returns `None` if no other voter has responded recently.
 pub fn heir(me: RaftId, mut voters: Vec<Voter>) -> Option<RaftId> {
     rank(&mut voters);
     voters.iter().find(|one| one.id != me && one.is_alive).map(|one| one.id)
 }
 
-/// Chooses a voter that can lead better than the current leader `me`.
+/// Chooses a voter that is better suited to be leader than the current leader `me`.
 ///
-/// * Returns `None` if no better voter has answered recently and has almost all log entries.
+/// * A voter can be chosen as the new leader only if it has responded recently and has a nearly
+///   complete log. Returns `None` if no candidate is better than the current leader.
 pub fn successor(me: RaftId, voters: &[Voter]) -> Option<RaftId> {
     let own = voters.iter().find(|one| one.id == me)?.flaws_as_leader();
     let others = voters.iter().filter(|one| one.id != me && one.is_alive && one.is_level());
@@ -81,11 +98,14 @@ pub fn successor(me: RaftId, voters: &[Voter]) -> Option<RaftId> {
     (best.flaws_as_leader() < own).then_some(best.id)
 }
 
-/// Returns whether the log must refuse commands because too many disks are full.
+/// Returns whether the cluster must reject commands because too many disks are full.
 ///
-/// If a disk is full, a majority of the voters must still be alive with free disk space. With fewer
-/// voters, new entries would use up the disk space in reserve. If too many logs stop for lack of
-/// space, the cluster can elect no leader.
+/// Normally, the live voters with free disk space form a majority. The cluster rejects commands if
+/// at least one live voter has a full disk and the other live voters are too few for a quorum. If
+/// the voters with free disk space are too few for a quorum, every commit needs a write to a full
+/// disk. A "full" disk still has a small reserve of space, but further commits would use up this
+/// reserve. If too many voters run out of space and cannot write to their logs, the cluster cannot
+/// elect a leader.
 pub fn lacks_room(voters: &[Voter]) -> bool {
     let living = || voters.iter().filter(|one| one.is_alive);
     let with_room = living().filter(|one| !one.disk_full).count();

@@ -1,9 +1,10 @@
-//! The identity of a node is its key. The name and the address of a node do not identify it.
+//! A node is identified by its public key. A node's name and address are not part of its identity.
 //!
-//! This module parses names and addresses into types whose values are always valid. Two notations
-//! of the same name or address become equal values. The letter case of a host, the notation of an
-//! IPv6 address, and an omitted default port make no difference. Seed lists that differ only in the
-//! notation of addresses have the same hash.
+//! This module parses names and addresses into types whose values are always valid. Different
+//! spellings of the same name or address parse to equal values. For example, host names are
+//! case-insensitive, all notations of an IPv6 address are equal, and the default port can be
+//! omitted. As a result, two lists of seed nodes are recognised as equal even if they spell the
+//! same addresses differently.
 
 use core::fmt;
 use core::net::{Ipv4Addr, Ipv6Addr};
@@ -11,16 +12,18 @@ use core::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
-/// The TCP port for links between nodes, if an address contains no port.
+/// The default TCP port for connections between nodes, used when an address does not specify a
+/// port.
 pub const PEER_PORT_DEFAULT: u16 = 6369;
-/// Maximum length of a node name, in bytes, as for an Erlang atom.
+/// Maximum length of a node name, in bytes. Erlang limits its node names to the same length.
 pub const NODE_NAME_MAX: usize = 255;
-/// Maximum length of the host in an address, in bytes, as for a DNS name.
+/// Maximum length of the host part of an address, in bytes. This is the same limit as for a DNS
+/// name.
 const HOST_MAX: usize = 253;
 /// Maximum length of one label of a DNS name, in bytes.
 const LABEL_MAX: usize = 63;
 
-/// The X25519 public key that identifies a node. A node creates its key at its first start.
+/// The X25519 public key that identifies a node. A node generates its key the first time it starts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct NodeKey(
@@ -42,7 +45,7 @@ impl fmt::Display for NodeKey {
     }
 }
 
-/// The reasons why a text is not the name of a node.
+/// The reasons why a string is not a valid node name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeNameError {
     /// The name has nothing before the `@`, or nothing after it.
@@ -67,8 +70,8 @@ pub enum NodeNameError {
 pub struct NodeName(String);
 
 impl NodeName {
-    /// Reads a node name that an operator has typed. If the name has no host, the host `local_host`
-    /// is added.
+    /// Reads a node name that an operator has typed. If the input has no `@host` part, `local_host`
+    /// is used as the host.
     pub fn parse_with_host(text: &str, local_host: &str) -> Result<Self, NodeNameError> {
         if text.contains('@') { text.parse() } else { format!("{text}@{local_host}").parse() }
     }
@@ -116,7 +119,7 @@ impl fmt::Display for NodeName {
     }
 }
 
-/// The reasons why a text is not the address of a peer.
+/// The reasons why a string is not a valid peer address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PeerAddressError {
     /// The address has several colons, but lacks the brackets that an IPv6 address needs.
@@ -133,7 +136,7 @@ pub enum PeerAddressError {
     Port,
 }
 
-/// The address at which a peer listens: host and port, in a unique notation.
+/// The host and port on which a peer listens, in canonical form.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerAddress {
     host: String,
@@ -141,8 +144,8 @@ pub struct PeerAddress {
 }
 
 impl PeerAddress {
-    /// The host of the address: a domain name in lower case, or an IP address. An IPv6 address in
-    /// this field has no brackets.
+    /// The host of the address: a domain name in lower case, or an IP address. An IPv6 address is
+    /// returned without brackets.
     pub fn host(&self) -> &str {
         &self.host
     }
@@ -152,7 +155,8 @@ impl PeerAddress {
         self.port
     }
 
-    /// Reads `host` or `host:port`. An address without a port gets `port`.
+    /// Parses an address of the form `host` or `host:port`. If the input does not specify a port,
+    /// the `port` argument is used.
     pub fn parse_with_port(text: &str, port: u16) -> Result<Self, PeerAddressError> {
         let address: Self = text.parse()?;
         Ok(if has_port(text) { address } else { address.at(port) })
@@ -164,12 +168,14 @@ impl PeerAddress {
         Self { host: self.host.clone(), port }
     }
 
-    /// Returns the addresses at which a node with the port offset `offset` tries to reach this
-    /// peer, in order. The port offset is for several nodes on one machine. The peer might use the
-    /// same port offset as this node, or no offset.
+    /// Returns the addresses at which this peer might be listening, in the order in which to try
+    /// them. `offset` is the number that this node adds to its default ports. A port offset is
+    /// added to a node's default ports, so that several nodes can run on one machine. The peer
+    /// might use the same port offset as this node, or no offset. The result therefore lists two
+    /// ports: first the default port plus `offset`, then the default port itself.
     ///
     /// * `text`: the address as it was written in the configuration. If the configured address
-    ///   contains a port, the node tries only this port.
+    ///   specifies a port, only that port is tried.
     pub fn with_offset(self, text: &str, offset: u16) -> Vec<Self> {
         let moved = self.port.checked_add(offset).filter(|_| !has_port(text));
         let moved = moved.filter(|port| *port != self.port).map(|port| self.at(port));
@@ -210,8 +216,8 @@ fn parse_port(text: &str) -> Result<u16, PeerAddressError> {
     text.parse().ok().filter(|port| *port != 0).ok_or(PeerAddressError::Port)
 }
 
-/// Reads a host: a domain name or an IPv4 address. The returned host is in lower case and has no
-/// dot at its end.
+/// Parses a host, which is either a domain name or an IPv4 address. The returned host is lowercase
+/// and has no trailing dot.
 fn parse_host(text: &str) -> Result<String, PeerAddressError> {
     if text.is_empty() {
         return Err(PeerAddressError::NoHost);
@@ -226,8 +232,8 @@ fn parse_host(text: &str) -> Result<String, PeerAddressError> {
     if host.len() > HOST_MAX || !host.split('.').all(is_label) {
         return Err(PeerAddressError::Host);
     }
-    // No top-level domain is a number. A host that ends in a number is an IPv4 address or a typing
-    // error.
+    // A top-level domain is never numeric. If the last label of the host is numeric, accept the
+    // host only if it is a valid IPv4 address.
     let last = host.rsplit('.').next().unwrap_or_default();
     let is_number = last.bytes().all(|byte| byte.is_ascii_digit());
     if is_number && host.parse::<Ipv4Addr>().is_err() {

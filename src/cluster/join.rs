@@ -1,56 +1,62 @@
-//! Decides about the commands `cluster join`, `leave` and `remove`: which node changes its cluster,
-//! or why none does.
+//! Implements the rules for the commands `cluster join`, `leave` and `remove`. The rules decide
+//! whether a command is allowed and, for `cluster join`, which of the two nodes switches clusters.
 //!
-//! In a join, both nodes know the same data about each other, so they reach the same decision. If
-//! two nodes ask each other to join, only one of them joins the other. The node that joins moves
-//! its old data to another folder. If only one of the nodes has data, that node stays in its
-//! cluster. The texts in this module are shown to operators.
+//! When one node asks to join another, each sends its status to the other. Both nodes apply the
+//! same rules, so they agree on which node switches clusters. Even if two nodes ask to join each
+//! other at the same time, only one of them switches to the other's cluster. The joining node moves
+//! its old data to a separate folder. A node loses its registered devices when it joins another
+//! cluster, so the operator must confirm the loss with `--discard-local`. The messages defined in
+//! this module are shown to operators.
 
 use crate::identity::{NodeKey, NodeName};
 
-/// Text for the operator after a successful join.
+/// Message shown to the operator after a node has joined a cluster.
 pub const JOINED: &str = "Join the cluster successfully.";
-/// Text for the operator after a node has left the cluster.
+/// Message shown to the operator after a node has left the cluster.
 pub const LEFT: &str = "Leave the cluster successfully.";
-/// Text for the operator after a member was removed.
+/// Message shown to the operator after a member has been removed.
 pub const REMOVED: &str = "Remove the node from cluster successfully.";
-/// Text for the operator if a node is asked to join or remove itself.
+/// Message shown to the operator when the target of `cluster join` or `cluster remove` is the node
+/// that received the command.
 pub const IGNORED: &str = "Ignore.";
 
-/// What one of the two nodes in a join reports about itself.
+/// The status reported by each of the two nodes involved in a `cluster join` command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Side {
-    /// The key that identifies the node.
+    /// The node's identity key.
     pub key: NodeKey,
-    /// The node's name, for the texts that operators read.
+    /// The node's name, for use in messages to operators.
     pub name: NodeName,
-    /// Identifier of the node's cluster. A node without other members has a cluster of its own.
+    /// Identifier of the node's cluster. A standalone node forms a single-member cluster, so it
+    /// also has a cluster identifier.
     pub cluster_id: [u8; 16],
     /// Number of members in the node's cluster, the node included.
     pub members: u32,
     /// Number of devices in the node's cluster.
     pub devices: u64,
-    /// Whether the node has begun to join another cluster. A node that has begun a join records
-    /// this on its disk.
+    /// Whether the node is in the process of joining another cluster. A node records on disk that
+    /// it has started to join a cluster.
     pub is_joining: bool,
-    /// Whether the operator has allowed the node to give up its own devices.
+    /// Whether the operator passed `--discard-local`, which allows the node to discard its
+    /// registered devices in order to join another cluster.
     pub discard_local: bool,
 }
 
 impl Side {
-    /// Returns whether the node's cluster has other members. A node with other members never joins
-    /// another cluster.
+    /// Returns whether the node's cluster has other members. A node that belongs to a multi-node
+    /// cluster never joins a different cluster.
     fn is_settled(&self) -> bool {
         self.members > 1
     }
 
-    /// Returns whether the node has neither devices nor other members in its cluster.
+    /// Returns whether the node is standalone and has no registered devices.
     fn is_empty(&self) -> bool {
         !self.is_settled() && self.devices == 0
     }
 
-    /// Returns whether the node can join another cluster: it has no devices, or its operator has
-    /// given them up.
+    /// Returns whether the node can join another cluster. A node can join another cluster only if
+    /// it is the sole member of its current one. If any devices are registered on the node, the
+    /// operator must also pass `--discard-local`.
     fn would_move(&self) -> bool {
         !self.is_settled() && (self.devices == 0 || self.discard_local)
     }
@@ -59,44 +65,45 @@ impl Side {
 /// The result of the command `cluster join`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The node was asked to join itself. The answer is [`IGNORED`].
+    /// The node was asked to join itself. The operator is shown the message [`IGNORED`].
     Ignore,
-    /// Neither node joins the cluster of the other one.
+    /// The join request is rejected, and both nodes stay in their current clusters.
     Refuse(JoinRefusal),
-    /// The other node moves its data to another folder, and joins the cluster of this node.
+    /// The remote node moves its data to a separate folder and joins this node's cluster.
     TheyJoinUs,
-    /// This node moves its data to another folder, and joins the cluster of the other node.
+    /// This node moves its data to a separate folder and joins the remote node's cluster.
     WeJoinThem,
 }
 
-/// The reasons why neither node joins the other. The error texts say what an operator can do.
+/// The reasons why a `cluster join` command can be rejected. The error messages tell the operator
+/// how to proceed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JoinRefusal {
-    /// The other node did not answer.
+    /// The remote node did not respond.
     #[error("Failed to join the cluster: {{node_down,'{0}'}}")]
     NodeDown(NodeName),
-    /// Both nodes are members of the same cluster.
+    /// The local and remote nodes already belong to the same cluster.
     #[error("Failed to join the cluster: {{already_in_cluster,'{0}'}}")]
     AlreadyInCluster(NodeName),
-    /// One of the nodes is already joining a cluster.
+    /// The local or the remote node is already in the process of joining a cluster.
     #[error(
         "Failed to join the cluster: '{0}' is joining a cluster at this moment; wait until \
          `tern cluster status` on it shows the end of that, then ask again"
     )]
     Busy(NodeName),
-    /// The other node is not a member of any cluster yet.
+    /// The remote node does not belong to any cluster yet.
     #[error(
         "Failed to join the cluster: '{0}' is starting and has no cluster yet; wait until its \
          /health/ready says 200, then ask again"
     )]
     Starting(NodeName),
-    /// Both nodes have the same name, but different keys.
+    /// The local and remote nodes have the same name but different identity keys.
     #[error(
         "Failed to join the cluster: both nodes are called '{0}'; a name is given once in a \
          cluster: set another node.name on one of them"
     )]
     SameName(NodeName),
-    /// Both nodes are in clusters with other members.
+    /// The local and remote nodes belong to two different multi-node clusters.
     #[error(
         "Failed to join the cluster: '{ours}' and '{theirs}' are in two clusters of several \
          members; take a node out of its cluster with `tern cluster leave` on it, then let it join"
@@ -104,10 +111,11 @@ pub enum JoinRefusal {
     TwoClusters {
         /// Name of this node.
         ours: NodeName,
-        /// Name of the other node.
+        /// Name of the remote node.
         theirs: NodeName,
     },
-    /// A join is possible only if a node gives up its devices.
+    /// The standalone node cannot join the multi-node cluster without discarding its registered
+    /// devices.
     #[error(
         "Failed to join the cluster: '{joiner}' has {devices} devices, and '{host}' has none but \
          is in a cluster with others. To keep the devices, run `tern cluster leave` on '{host}', \
@@ -115,14 +123,17 @@ pub enum JoinRefusal {
          --discard-local` on '{joiner}'"
     )]
     JoinerHasDevices {
-        /// Name of the node that has devices, and would have to give them up to join.
+        /// Name of the standalone node, which would lose its registered devices by joining.
         joiner: NodeName,
-        /// Number of devices that the joining node would lose.
+        /// Number of devices registered on the joining node. A joining node does not bring its data
+        /// into the new cluster, so these devices would be lost.
         devices: u64,
-        /// Name of the node that would keep its cluster and admit the joining node.
+        /// Name of the node whose cluster the joining node would enter.
         host: NodeName,
     },
-    /// Both nodes have devices, and no operator has chosen the node that gives up its devices.
+    /// Each node has registered devices, and whichever node switches clusters would lose its device
+    /// registrations. To proceed, the operator must choose which node loses its devices, and run
+    /// `cluster join --discard-local` on that node.
     #[error(
         "Failed to join the cluster: both have devices ('{ours}' {our_devices}, '{theirs}' \
          {their_devices}), and a join sets aside those of one node; on the node that may lose \
@@ -131,20 +142,21 @@ pub enum JoinRefusal {
     BothHaveDevices {
         /// Name of this node.
         ours: NodeName,
-        /// Number of devices of this node.
+        /// Number of devices registered in this node's cluster.
         our_devices: u64,
-        /// Name of the other node.
+        /// Name of the remote node.
         theirs: NodeName,
-        /// Number of devices of the other node.
+        /// Number of devices registered in the remote node's cluster.
         their_devices: u64,
     },
 }
 
-/// Decides which of two nodes joins the other.
+/// Decides the direction of a `cluster join`: this node joins the target's cluster, or the target
+/// joins this node's cluster.
 ///
-/// * `asked`: the name that the operator typed.
-/// * `us`: the node that received the command to join. `them`: the node with the name `asked`;
-///   `None` if it does not answer.
+/// * `asked`: the name of the target node, as typed by the operator.
+/// * `us`: the node that received the `cluster join` command. The `them` argument is the target
+///   node's status, or `None` if the target did not respond.
 pub fn decide_join(asked: &NodeName, us: &Side, them: Option<&Side>) -> Verdict {
     if *asked == us.name {
         return Verdict::Ignore;
@@ -175,7 +187,9 @@ pub fn decide_join(asked: &NodeName, us: &Side, them: Option<&Side>) -> Verdict 
     }
 }
 
-/// Explains why no join is possible between two nodes that both have other members or devices.
+/// Returns the error for a `cluster join` when neither node is allowed to move to the other's
+/// cluster. A node cannot switch clusters if its current cluster has other members. A node with
+/// registered devices can switch clusters only if the operator passes `--discard-local`.
 fn refusal(us: &Side, them: &Side) -> JoinRefusal {
     let (ours, theirs) = (us.name.clone(), them.name.clone());
     match (us.is_settled(), them.is_settled()) {
@@ -195,7 +209,7 @@ fn refusal(us: &Side, them: &Side) -> JoinRefusal {
     }
 }
 
-/// The reasons why a node does not leave its cluster.
+/// The reasons why a `cluster leave` command can be rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LeaveRefusal {
     /// The node is the only member of its cluster.
@@ -203,23 +217,24 @@ pub enum LeaveRefusal {
     NotInCluster,
 }
 
-/// Checks that a node can leave a cluster with `members` members.
+/// Checks that a node is allowed to leave its cluster, given the cluster's current size
+/// (`members`).
 pub fn decide_leave(members: u32) -> Result<(), LeaveRefusal> {
     if members > 1 { Ok(()) } else { Err(LeaveRefusal::NotInCluster) }
 }
 
-/// The result of `cluster remove`, which is also called `force-leave`.
+/// The result of the command `cluster remove` (alias `force-leave`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemoveVerdict {
-    /// The node was asked to remove itself. The answer is [`IGNORED`].
+    /// The node was asked to remove itself. The operator is shown the message [`IGNORED`].
     Ignore,
     /// The named node is removed from the cluster.
     Remove,
-    /// No node is removed.
+    /// The command is rejected, and no node is removed.
     Refuse(RemoveRefusal),
 }
 
-/// The reasons why no node is removed.
+/// The reasons why a `cluster remove` command can be rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RemoveRefusal {
     /// No member has the name that the operator typed.
@@ -229,8 +244,8 @@ pub enum RemoveRefusal {
 
 /// Decides whether a member is removed from the cluster.
 ///
-/// * `us`: the node that received the command to remove another one. `asked`: the name of the node
-///   to remove. `is_member`: whether a member with the name `asked` exists.
+/// * The argument `us` is the name of the local node, which received the command. `asked`: the name
+///   of the node to remove. `is_member`: whether the cluster has a member with the requested name.
 pub fn decide_remove(us: &NodeName, asked: &NodeName, is_member: bool) -> RemoveVerdict {
     if us == asked {
         return RemoveVerdict::Ignore;
@@ -299,7 +314,8 @@ mod tests {
         assert_eq!(decide_join(&name(1), &us, None), Verdict::Ignore);
     }
 
-    /// Each row lists the members and devices of two nodes, and the decision of the first node.
+    /// Each test case begins with two `(members, devices)` pairs, one for each node's cluster. The
+    /// third value is the expected result of running `cluster join` on the first node.
     #[test]
     fn the_side_with_something_to_lose_stays() {
         let cases = [
@@ -334,7 +350,9 @@ mod tests {
         let (us, them) = (discarding(side(1, 1, 5)), side(2, 1, 7));
         assert_eq!(decide(&us, &them), Verdict::WeJoinThem);
         assert_eq!(decide(&us, &side(2, 3, 0)), Verdict::WeJoinThem);
-        // The other node is empty and can join, so no node has to give up its devices.
+        // A node that switches clusters loses its registered devices. The remote node has no
+        // devices to lose, so it joins this node's cluster. `--discard-local` has no effect here,
+        // because only the joining node discards its data.
         assert_eq!(decide(&us, &side(2, 1, 0)), Verdict::TheyJoinUs);
         let members = decide(&discarding(side(1, 3, 5)), &them);
         assert!(matches!(members, Verdict::Refuse(JoinRefusal::BothHaveDevices { .. })));

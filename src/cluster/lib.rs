@@ -1,21 +1,24 @@
-//! Decides about the membership of a cluster: which nodes are members, which are alive, and which
-//! have to leave. This crate reads no clock, draws no random numbers and opens no socket. The
-//! caller passes in the time and random seeds. Messages and decisions are return values.
+//! Cluster membership logic: decides which nodes are members, which members are alive, and which
+//! members must be removed. This crate reads no clock, draws no random numbers and opens no socket.
+//! The caller supplies the current time and the seeds for random number generation. This crate
+//! returns outgoing network messages and membership decisions as values, and the caller acts on
+//! them.
 //!
 //! * [`identity`]: keys, names and addresses of nodes.
-//! * [`autoclean`]: decides when a member has been away for too long.
+//! * [`autoclean`]: decides when a member has been unreachable for too long.
 //! * [`book`]: remembers the addresses of the members.
 //! * [`cookie`]: checks the secret that all nodes of a cluster share.
-//! * [`discovery`]: decides what a node makes of the addresses that it is told.
-//! * [`rotation`]: changes that secret while the members run.
-//! * [`upgrade`]: decides whether an upgrade can be finished.
-//! * [`founding`]: lets empty nodes that start together become one cluster.
-//! * [`join`]: decides which of two nodes joins the cluster of the other.
-//! * [`detector`]: finds out which members are alive.
-//! * [`clocks`]: finds out which members have the right time.
-//! * [`partition`]: finds out which members can talk with each other.
-//! * [`steward`]: finds the Raft leader's next step in a change of voters and learners.
-//! * [`fitness`]: ranks the voters by how well each voter can lead.
+//! * [`discovery`]: processes the peer addresses that automatic discovery finds.
+//! * [`rotation`]: changes the cluster's shared secret while the members keep running.
+//! * [`upgrade`]: decides whether a cluster upgrade can be finalised.
+//! * [`founding`]: ensures that new nodes that start together form exactly one cluster.
+//! * [`join`]: implements the rules for the `cluster join` command.
+//! * [`detector`]: detects which members are alive.
+//! * [`clocks`]: determines which members have a correct wall clock.
+//! * [`partition`]: determines which members can communicate with each other.
+//! * [`steward`]: decides which Raft configuration change the leader makes next, such as adding a
+//!   learner or promoting it to voter.
+//! * [`fitness`]: ranks the voters by their suitability as leader.
 
 pub mod autoclean;
 pub mod book;
@@ -32,6 +35,6 @@ pub mod rotation;
 pub mod steward;
 pub mod upgrade;
 
-/// The Raft id of a node. The first members have the Raft ids 1..k, and the log assigns all later
-/// ones. A Raft id is never used again.
+/// The Raft id of a node. The initial members are numbered consecutively from 1, and the replicated
+/// state machine assigns the Raft ids of later members. A Raft id is never reused.
 pub type RaftId = u64;

@@ -1,31 +1,34 @@
-//! Finds out which nodes can still talk with each other, from what each node says about whom it
-//! hears.
+//! Detects network partitions. Each node reports which peers it can hear, and this module combines
+//! the reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::RaftId;
 
-/// For each node that has told it: the members that it hears. A node always hears itself.
+/// The connectivity reports, keyed by sender. Each node reports the set of members from which it
+/// receives messages. A node is always considered to be connected to itself.
 pub type Views = BTreeMap<RaftId, BTreeSet<RaftId>>;
 
-/// The groups into which a cluster has fallen.
+/// Describes how network partitions have divided a cluster into groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sides {
-    /// Groups in which every node hears every other one. A node can belong to several groups. The
-    /// largest group comes first.
+    /// The fully connected groups of nodes. Within a group, every node can communicate with every
+    /// other node. A node can belong to more than one group. The largest group comes first.
     pub cliques: Vec<BTreeSet<RaftId>>,
-    /// The members that none of these nodes hears. They may be stopped, or be the other side.
+    /// The members that no node reports as reachable. These unreachable members might be down, or
+    /// might be on the other side of a network partition.
     pub unheard: BTreeSet<RaftId>,
 }
 
 impl Sides {
-    /// Whether all members hear each other.
+    /// Returns whether all members can communicate with each other.
     pub fn are_whole(&self) -> bool {
         self.unheard.is_empty() && self.cliques.len() <= 1
     }
 }
 
-/// Returns the groups of members that hear each other.
+/// Splits the members into fully connected groups. Within a group, every member can communicate
+/// with every other member.
 ///
 /// * `members`: all members of the cluster, at most nine.
 pub fn sides(members: &BTreeSet<RaftId>, views: &Views) -> Sides {
@@ -40,7 +43,7 @@ pub fn sides(members: &BTreeSet<RaftId>, views: &Views) -> Sides {
     let is_heard = |id: &RaftId| views.contains_key(id) || views.values().any(|v| v.contains(id));
     let (heard, unheard): (Vec<_>, Vec<_>) = members.iter().copied().partition(is_heard);
     let mut cliques: Vec<BTreeSet<RaftId>> = Vec::new();
-    // A cluster has at most nine members, so every set of members can be looked at.
+    // A cluster has at most nine members, so checking every subset by brute force is cheap enough.
     for set in (1_u32..1 << heard.len().min(16)).rev() {
         let chosen = heard.iter().enumerate().filter(|(at, _)| set >> at & 1 == 1);
         let group: BTreeSet<RaftId> = chosen.map(|(_, id)| *id).collect();
@@ -59,7 +62,8 @@ pub fn sides(members: &BTreeSet<RaftId>, views: &Views) -> Sides {
 mod tests {
     use super::*;
 
-    /// The view of each node, in the order of the nodes 1, 2 and so on.
+    /// Computes the network partitions for a test case. The first element of `views` lists the
+    /// members that node 1 can reach, the second element is for node 2, and so on.
     fn of(count: u64, views: &[&[RaftId]]) -> (Vec<Vec<RaftId>>, Vec<RaftId>) {
         let views = (1..).zip(views).filter(|(_, heard)| !heard.is_empty());
         let views = views.map(|(id, heard)| (id, heard.iter().copied().collect())).collect();

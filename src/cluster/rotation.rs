@@ -1,8 +1,12 @@
-//! Decides how the members change the cluster's cookie while they run.
+//! Rotates the cluster cookie, the secret that all nodes share, without stopping the nodes.
 //!
-//! Each member keeps a [`Ring`] on its disk. The node that the operator asks collects a [`Report`]
-//! of every member, makes a [`plan`], and sends its steps. A phase begins when all members have
-//! stored the phase before, so each member always accepts the cookie with which another one calls:
+//! Each member stores the current cluster cookie on disk, in a key ring ([`Ring`]) that can hold a
+//! second cookie during a rotation. The node that receives the operator's command coordinates the
+//! cookie rotation. The coordinator asks every member for its status ([`Report`]), and then works
+//! out which requests to send ([`plan`]). The coordinator then sends these requests to the members.
+//! A cookie rotation has three phases. A phase begins only after every member has completed the
+//! previous phase and saved the result to disk. Any two members are at most one phase apart, so
+//! each accepts the cluster cookie that the other uses, as this table shows:
 //!
 //! | after the phase | a member calls with | and accepts |
 //! |---|---|---|
@@ -10,24 +14,29 @@
 //! | use | the new cookie | both |
 //! | drop | the new cookie | the new cookie |
 //!
-//! A step can be repeated, and the asking node remembers nothing, so any member can finish a
-//! rotation. Steps go to the members in the order of their raft ids and end at the first refusal.
-//! Of two rotations at the same time, one therefore fails at the first member.
+//! If the coordinating node fails, any other member can finish changing the cluster cookie. The
+//! steps are idempotent, and the coordinating node keeps no state. The coordinating node contacts
+//! the members in order of Raft id, and stops as soon as one rejects its request. If two nodes try
+//! to change the cluster cookie at the same time, both send their first request to the member with
+//! the lowest Raft id. When that member receives two competing cookies, it accepts the cookie that
+//! arrives first and rejects the other.
 
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-/// Maximum number of earlier cookies that a member recognises in an outdated setting.
+/// Maximum number of retired cluster cookies that a member remembers, so that it can recognise an
+/// outdated `cluster.cookie` setting.
 const RETIRED_MAX: usize = 64;
 
-/// The text of a cookie, which is never printed and is wiped from memory when it is dropped.
+/// A cluster cookie. The secret text is never printed, and is wiped from memory when the value is
+/// dropped.
 #[derive(Clone, PartialEq, Eq, Encode, Decode, Zeroize, ZeroizeOnDrop)]
 #[cbor(transparent)]
 pub struct Cookie(#[n(0)] String);
 
 impl Cookie {
-    /// Wraps the text of a cookie.
+    /// Creates a `Cookie` from its secret string.
     pub fn new(text: &str) -> Self {
         Self(text.to_owned())
     }
@@ -48,120 +57,133 @@ impl core::fmt::Debug for Cookie {
     }
 }
 
-/// The phases of a rotation, in their order.
+/// The phases of a cluster cookie rotation, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// The members accept the new cookie beside the old one.
+    /// The members accept both the old and the new cluster cookie.
     Accept,
-    /// The members call each other with the new cookie.
+    /// The members use the new cluster cookie for their outgoing connections.
     Use,
-    /// The members refuse the old cookie.
+    /// The members stop accepting the old cluster cookie.
     Drop,
 }
 
-/// What the asking node wants of a member.
+/// A request that the coordinator of a cookie rotation sends to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Step {
-    /// Change nothing.
+    /// Asks a member how far it has progressed in changing the cluster cookie. The request changes
+    /// nothing.
     #[n(0)]
     Look,
-    /// Accept a new cookie beside the current one.
+    /// Accept a new cluster cookie in addition to the current cookie.
     #[n(1)]
     Accept {
         /// The new cookie.
         #[n(0)]
         new: Cookie,
-        /// The new cookie of an unfinished rotation that this rotation replaces.
+        /// The cluster cookie left over from an unfinished earlier rotation, if any. The member
+        /// discards the cookie of the unfinished rotation, and accepts the new cookie instead.
         #[n(1)]
         instead: Option<Cookie>,
     },
-    /// Call other members with this cookie.
+    /// Switch to the new cluster cookie for outgoing connections.
     #[n(2)]
     Use(#[n(0)] Cookie),
-    /// Accept only this cookie.
+    /// Stop accepting the old cluster cookie, and accept only the new one given here.
     #[n(3)]
     Drop(#[n(0)] Cookie),
 }
 
-/// How far a member is in a rotation. The value is the new cookie.
+/// Describes how far a member has got in switching to a new cluster cookie. Every variant except
+/// `Settled` contains the new cluster cookie.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Stage {
-    /// The member has one cookie.
+    /// The cluster cookie is not being changed, so the member accepts only one cookie.
     #[n(0)]
     Settled,
-    /// The member has passed [`Phase::Accept`].
+    /// The member has completed the first phase ([`Phase::Accept`]). The member accepts the old and
+    /// the new cluster cookie from its peers, but uses the old cookie for outgoing connections.
     #[n(1)]
     Accepts(#[n(0)] Cookie),
-    /// The member has passed [`Phase::Use`].
+    /// The member has completed [`Phase::Use`]: it connects with the new cookie, but also accepts
+    /// the old cookie.
     #[n(2)]
     Uses(#[n(0)] Cookie),
 }
 
-/// A member's answer to a [`Step`].
+/// A member's response to a request ([`Step`]) from the node that is rotating the cluster cookie.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Report {
-    /// How far the member is.
+    /// The member's progress through the cookie rotation.
     #[n(0)]
     pub stage: Stage,
     /// Whether the member was started with the setting `cluster.cookie`.
     #[n(1)]
     pub has_setting: bool,
-    /// Whether that setting has another cookie than the one with which the member calls.
+    /// True if the member's `cluster.cookie` setting differs from the cookie that the member uses
+    /// for outgoing connections.
     #[n(2)]
     pub is_setting_outdated: bool,
 }
 
-/// A step belongs to another rotation than the one that the member is in.
+/// The error returned when a member receives a request for one cookie rotation while it is taking
+/// part in a different rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it is in another rotation of the cookie")]
 pub struct OtherRotation;
 
-/// The cookies of one member.
+/// One member's key ring, which holds the current cluster cookie and any cookie that is being
+/// rotated in or out.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Ring {
     #[n(0)]
     current: Cookie,
-    /// The new cookie, between the phases accept and use.
+    /// The new cluster cookie, if the member has received one but has not switched to it yet. The
+    /// member accepts incoming connections that use the new cookie, but still uses the old cookie
+    /// for outgoing connections.
     #[n(1)]
     next: Option<Cookie>,
-    /// The old cookie, between the phases use and drop.
+    /// The previous cluster cookie. Until the rotation completes, the member still accepts this
+    /// cookie on incoming connections.
     #[n(2)]
     former: Option<Cookie>,
-    /// SHA-256 of the cookies that were dropped, oldest first.
+    /// SHA-256 hashes of former cluster cookies that the member no longer accepts, oldest first.
     #[n(3)]
     retired: Vec<[u8; 32]>,
-    /// Whether an operator has imported the current cookie since the node's last start.
+    /// Whether the operator has run `tern cluster cookie import` since the node last booted.
     #[n(4)]
     is_imported: bool,
 }
 
 impl Ring {
-    /// Makes the ring of a member that has only ever had one cookie.
+    /// Creates the initial state for a member whose cluster cookie has never been rotated.
     pub const fn new(current: Cookie) -> Self {
         Self { current, next: None, former: None, retired: Vec::new(), is_imported: false }
     }
 
-    /// Decodes a stored ring; `None` if the bytes are damaged.
+    /// Decodes a member's stored cluster cookies, or returns `None` if the bytes are corrupt.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         minicbor::decode(bytes).ok()
     }
 
-    /// Encodes the ring for the disk.
+    /// Encodes the member's cluster cookies for storage on disk.
     pub fn to_bytes(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(minicbor::to_vec(self).expect("writing to a vector cannot fail"))
     }
 
-    /// Returns the cookie with which the member calls other nodes.
+    /// Returns the cookie (shared secret) that the member uses for outgoing connections.
     pub const fn current(&self) -> &Cookie {
         &self.current
     }
 
-    /// Returns the cookie that the member accepts beside the current one.
+    /// While the cluster cookie is being changed, a member accepts two cookies. Returns the cookie
+    /// that the member accepts but does not use for outgoing connections. Returns `None` if the
+    /// member accepts only one cookie.
     pub fn other(&self) -> Option<&Cookie> {
         self.next.as_ref().or(self.former.as_ref())
     }
 
-    /// Returns the member's answer to a step.
+    /// Returns the status report with which the member responds to a cookie rotation request.
     ///
     /// * `setting`: the value of the setting `cluster.cookie`.
     pub fn report(&self, setting: Option<&Cookie>) -> Report {
@@ -174,9 +196,10 @@ impl Ring {
         Report { stage, has_setting: setting.is_some(), is_setting_outdated }
     }
 
-    /// Carries out a step. A step that the member has passed changes nothing.
+    /// Executes one step of a cookie rotation. Repeating a rotation step that the member has
+    /// already completed has no effect.
     ///
-    /// * Errors: [`OtherRotation`]. The ring is then unchanged.
+    /// * Errors: [`OtherRotation`]. On error, the key ring is left unchanged.
     pub fn take(&mut self, step: &Step) -> Result<(), OtherRotation> {
         match step {
             Step::Look => {}
@@ -198,8 +221,10 @@ impl Ring {
         Ok(())
     }
 
-    /// Takes the cookie that an operator brings to a member that a rotation has left behind. The
-    /// cookie also overrules the setting with which the node starts next.
+    /// Replaces the cluster cookie with one supplied by the operator. The operator runs
+    /// `tern cluster cookie import` on a member that was offline while the cluster cookie changed,
+    /// so that the member can reconnect. At the node's next boot, the imported cluster cookie
+    /// overrides the `cluster.cookie` setting.
     pub fn import(&mut self, cookie: Cookie) {
         self.retire_former();
         self.next = Some(cookie);
@@ -208,12 +233,18 @@ impl Ring {
         self.is_imported = true;
     }
 
-    /// Compares the stored ring with the cookie that a node is given at its start, by its setting
-    /// or by its cookie file. A cookie that a rotation has replaced is ignored, because it would
-    /// cut the node off.
+    /// Decides whether the node uses the cluster cookie stored on its disk or the one in its
+    /// configuration. The node calls this method at boot. The operator configures the cluster
+    /// cookie in the `cluster.cookie` setting or in the cookie file. If a rotation has replaced the
+    /// configured cookie, the node uses the stored cookie, because the other members reject the
+    /// configured one.
     ///
-    /// * Returns false if the ring has never had the given cookie. An operator has then changed the
-    ///   cookie by hand, and the node must use the given one.
+    /// * Returns `true` to use the stored cookie, and `false` to use the configured cookie. On the
+    ///   first boot after `tern cluster cookie import`, the method always returns `true`, because
+    ///   the imported cookie overrides the configured cookie. Unless a cookie was just imported,
+    ///   the method returns `false` if the configured cookie is new to this node. If the configured
+    ///   cookie is new to the node, the operator must have changed the configuration, so the node
+    ///   should use that cookie.
     pub fn starts_with(&mut self, given: &Cookie) -> bool {
         let is_imported = core::mem::take(&mut self.is_imported);
         let is_known = *given == self.current || self.former.as_ref() == Some(given);
@@ -224,7 +255,8 @@ impl Ring {
             self.retire(given);
             return true;
         }
-        // The operator gives the new cookie to a member that has missed the end of the rotation.
+        // While the cluster cookie is being changed, the operator might configure the new cookie
+        // before the coordinator has told this node to use it. If so, switch to the new cookie now.
         let is_next = self.next.as_ref() == Some(given);
         if is_next {
             self.advance();
@@ -252,60 +284,68 @@ impl Ring {
     }
 }
 
-/// What the asking node has found out about a member.
+/// The result of asking a member for its status. The coordinator requests every member's status
+/// before it changes the cluster cookie.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
-    /// The member has answered.
+    /// The member has responded.
     Reports(Report),
     /// The member's version of Tern cannot rotate the cookie.
     TooOld,
-    /// The member does not answer.
+    /// The member does not respond.
     Away,
 }
 
-/// One member, as a rotation sees it.
+/// A member that is involved in a cluster cookie rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Party {
     /// Name of the member.
     pub name: String,
-    /// Whether the member has a vote.
+    /// Whether the member is a Raft voter.
     pub votes: bool,
-    /// The member's answer to [`Step::Look`].
+    /// The member's response to the initial status request ([`Step::Look`]).
     pub seen: Seen,
 }
 
-/// What an operator asks for.
+/// An operator's request to rotate the cluster cookie.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order {
-    /// The new cookie; `None` to finish a rotation, or to begin one with a random cookie.
+    /// The new cluster cookie. If this field is `None` and an earlier cookie rotation was
+    /// interrupted, the request resumes that rotation. If this field is `None` and no cookie change
+    /// is in progress, the coordinating node generates a random cookie.
     pub cookie: Option<Cookie>,
-    /// The last phase to carry out; `None` for all phases. With [`Phase::Use`] and [`Phase::Drop`]
-    /// no cookie is drawn, so a repeated request does not begin another rotation.
+    /// The rotation stops after this phase. `None` runs all phases. Tern generates a random cluster
+    /// cookie only if `until` is `None` or `Phase::Accept`. If `until` is [`Phase::Use`] or
+    /// [`Phase::Drop`], the request does nothing unless it supplies a cookie or a cookie change is
+    /// already in progress. This restriction makes retries safe: repeating a completed request does
+    /// not change the cluster cookie a second time.
     pub until: Option<Phase>,
-    /// Whether to go on without the members that are away.
+    /// Whether to proceed with the cookie rotation even if some members are unreachable.
     pub force: bool,
 }
 
-/// The reason why a rotation does not begin or go on.
+/// The reasons why a request to change the cluster cookie can be rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RotationRefusal {
-    /// These members cannot rotate the cookie.
+    /// The listed members run a version of Tern that does not support cookie rotation.
     #[error("the version of Tern on {} cannot rotate the cookie: upgrade it first", .0.join(", "))]
     TooOld(Vec<String>),
-    /// These members do not answer.
+    /// The listed members do not respond.
     #[error(
         "no answer from {}: the rotation needs every member. Repeat it when all are back. With \
          --force it goes on now, and those left behind need `tern cluster cookie import`",
         .0.join(", ")
     )]
     Away(Vec<String>),
-    /// The members that answer are no majority of the voters.
+    /// Fewer than a majority of the voters respond.
     #[error(
         "no answer from {}: even with --force, the rotation needs a majority of the voters",
         .0.join(", ")
     )]
     Minority(Vec<String>),
-    /// These members have their cookie from a setting, and no new cookie was given.
+    /// The operator did not supply a new cluster cookie, and Tern refuses to generate a random one.
+    /// The listed members read their cookie from the `cluster.cookie` setting, and a random cookie
+    /// would not match that setting. Only the operator can change that setting.
     #[error(
         "the cookie of {} comes from the setting cluster.cookie, which only you can change. Make \
          a cookie with `tern cluster cookie new`, rotate to it with --file, then put it into the \
@@ -313,7 +353,8 @@ pub enum RotationRefusal {
         .0.join(", ")
     )]
     Setting(Vec<String>),
-    /// Members already use the new cookie of another rotation.
+    /// An earlier attempt to change the cluster cookie is unfinished. Some members have already
+    /// switched to a new cluster cookie, so a request to switch to yet another cookie is rejected.
     #[error(
         "a rotation to another cookie is half done: finish it first, with `tern cluster cookie \
          rotate` and no file"
@@ -321,21 +362,24 @@ pub enum RotationRefusal {
     HalfDone,
 }
 
-/// The steps of a rotation.
+/// The steps needed to rotate the cluster cookie.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// The steps in their order, each with the index of its member.
+    /// The steps in execution order, each paired with the index of the member that must execute it.
     pub steps: Vec<(usize, Step)>,
-    /// Names of the members that the rotation leaves out.
+    /// Names of the unreachable members that the cookie rotation skips.
     pub left_behind: Vec<String>,
-    /// Whether the plan continues a rotation that had begun before.
+    /// True if these steps resume an interrupted cookie rotation, and false if they start a new
+    /// rotation.
     pub resumes: bool,
 }
 
-/// Plans a rotation. The plan repeats the earlier phases, which a member may have missed.
+/// Computes the steps of a cluster cookie rotation. A retry after an interruption starts again at
+/// the first phase (`Phase::Accept`), because a member might have missed that phase.
 ///
-/// * `parties`: all members, in the order of their raft ids.
-/// * `drawn`: a random cookie, for a new rotation without a given one.
+/// * `parties`: all members, sorted by Raft id.
+/// * `drawn`: a randomly generated secret. The random secret becomes the new cluster cookie if the
+///   operator has not supplied a cookie and no rotation is in progress.
 /// * Errors: [`RotationRefusal`].
 pub fn plan(order: &Order, parties: &[Party], drawn: Cookie) -> Result<Plan, RotationRefusal> {
     let left_behind = left_behind(parties, order.force)?;
@@ -389,7 +433,8 @@ fn names(parties: &[Party], is_meant: impl Fn(&Seen) -> bool) -> Vec<String> {
     parties.iter().filter(|one| is_meant(&one.seen)).map(|one| one.name.clone()).collect()
 }
 
-/// Returns the members that are away, if the rotation may go on without them.
+/// Returns the names of the unreachable members, or an error if the cookie rotation is not allowed
+/// to proceed.
 fn left_behind(parties: &[Party], force: bool) -> Result<Vec<String>, RotationRefusal> {
     let too_old = names(parties, |seen| *seen == Seen::TooOld);
     let away = names(parties, |seen| *seen == Seen::Away);

@@ -1,112 +1,121 @@
-//! Finds the Raft leader's next step towards the wanted membership. Call the function again only
-//! after the previous step is complete.
+//! Computes the Raft leader's next step towards the desired cluster membership. Call `next_step`
+//! again only after the previous step has completed.
 //!
-//! The log contains the wanted status of each member ([`Status`]). Raft's configuration contains
-//! the nodes that vote. [`next_step`] changes Raft's configuration step by step, until it agrees
-//! with the wanted status of all members. [`next_step`] has no memory, so a new leader continues
-//! where the old one stopped.
+//! The replicated state records the desired status of each member ([`Status`]). The Raft
+//! configuration records which nodes actually vote. [`next_step`] proposes one change at a time
+//! until the Raft configuration matches the desired membership. [`next_step`] is stateless and
+//! works only from the current view of the cluster, so a new leader can continue the previous
+//! leader's work.
 //!
-//! * The leader takes no new step while a change of Raft's configuration is in progress.
-//! * The leader proposes a change only if it can reach a majority of the new voters. A change that
-//!   cannot be committed would block all later changes.
-//! * The leader first removes a node from Raft's configuration, and then writes the node's
-//!   tombstone into the log. Raft might need the node's vote to commit the new configuration, but a
-//!   node with a tombstone can no longer vote.
+//! * The leader starts no further membership change while a Raft configuration change is in
+//!   progress.
+//! * The leader proposes a configuration change only if it can reach a majority of the resulting
+//!   set of voters. Raft allows only one configuration change at a time, so a change that cannot be
+//!   committed would block all later ones.
+//! * To remove a node, the leader first takes it out of the Raft configuration. Only then does the
+//!   leader commit a tombstone, which marks the node as permanently removed. A node stops voting as
+//!   soon as it is marked as removed. The order matters because Raft might need the departing
+//!   node's vote to commit the new configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::RaftId;
 
-/// The vote of a member that was away for long is not taken if fewer voters than this would remain.
+/// A long-absent member is not demoted to learner if that would leave fewer than this many voters.
 const VOTERS_MIN: usize = 3;
-/// A learner can get its vote when it is fewer than this many log entries behind the leader.
+/// A learner can be promoted to voter when it is fewer than this many log entries behind the
+/// leader.
 pub const PROMOTE_LAG_MAX: u64 = 100;
 
-/// The status of a member in the log. Callers leave out removed members, so the enum has no variant
-/// for them.
+/// A member's status, as recorded in the replicated state. There is no variant for removed members,
+/// because callers never pass them to this module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Status {
-    /// The cluster has admitted the member, which will get a vote.
+    /// The cluster has admitted the member, which will become a voter.
     Joining,
-    /// The member takes part fully and votes.
+    /// The member is fully operational and votes.
     Up,
-    /// The member is back after a network partition, and has not caught up with the log yet. A
-    /// member with the status `Healing` votes.
+    /// The member has returned after a network partition, but has not yet caught up with the Raft
+    /// log. The member is allowed to vote while it catches up.
     Healing,
     /// The member is about to be removed.
     Leaving,
-    /// The cluster has received nothing from the member for a while. The member keeps its vote
-    /// until its status is `Cleaned`.
+    /// The cluster has received nothing from the member for a while. The member remains a voter at
+    /// least until the `cluster.autoclean` timeout expires.
     Down,
-    /// The member was away for a long time. It loses its vote if fewer voters then suffice for a
-    /// decision. The member keeps its Raft id and its log.
+    /// The member has been unreachable for a long time. The leader demotes an unreachable voter to
+    /// a learner, but only if the quorum becomes smaller as a result. Otherwise, a demotion would
+    /// gain nothing. The member keeps its Raft id and its log.
     Cleaned,
 }
 
-/// The data of a member in the log.
+/// The information that the replicated state records about a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Member {
     /// The member's current status.
     pub status: Status,
-    /// Raft id of the old member that this member replaces. The old and the new member have the
-    /// same name, but different keys.
+    /// The Raft id of the old member that this member replaces, if any. A member that replaces
+    /// another has the same name as its predecessor, but a different identity key.
     pub replaces: Option<RaftId>,
 }
 
-/// What the Raft leader knows about the cluster.
+/// The Raft leader's current view of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
     /// Raft id of the leader itself.
     pub me: RaftId,
-    /// The members that the replicated log lists, without removed ones.
+    /// The members recorded in the replicated state, excluding removed members.
     pub members: BTreeMap<RaftId, Member>,
-    /// The voters in Raft's newest configuration.
+    /// The voters in the latest Raft configuration.
     pub voters: BTreeSet<RaftId>,
-    /// The learners in Raft's newest configuration. The value is the number of log entries that the
-    /// learner still lacks; `None` until the learner has answered.
+    /// The learners in the latest Raft configuration. Each map value is the number of log entries
+    /// by which the learner lags behind, or `None` if the learner has not responded yet.
     pub learners: BTreeMap<RaftId, Option<u64>>,
-    /// Whether Raft's newest configuration is joint, or not committed yet.
+    /// Whether the latest Raft configuration is a joint configuration or is not yet committed.
     pub is_changing: bool,
-    /// The members that are alive. The set need not contain the leader itself.
+    /// The members that are alive. The leader is always treated as reachable, even if it is missing
+    /// from this set.
     pub reachable: BTreeSet<RaftId>,
-    /// The voters in the order of [`crate::fitness::rank`]. The voter that should lead comes first.
+    /// The voters, sorted by [`crate::fitness::rank`]. The voter best suited to be leader comes
+    /// first.
     pub ranking: Vec<RaftId>,
 }
 
-/// One step of the Raft leader towards the wanted membership. [`Self::HandOver`], [`Self::MarkUp`]
-/// and [`Self::Revoke`] do not change Raft's configuration.
+/// A single step in a membership change, carried out by the Raft leader. Transferring leadership
+/// ([`Self::HandOver`]) and changing a member's status ([`Self::MarkUp`], [`Self::Revoke`]) leave
+/// the Raft configuration unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Make this member a learner, which gets the log but has no vote.
+    /// Add this member as a learner, which receives the log but does not vote.
     AddLearner(RaftId),
-    /// Stop replicating to a learner that is not a member.
+    /// Stop replicating to a Raft learner that is not in the replicated state's member list.
     Forget(RaftId),
-    /// Give a learner its vote. If the learner replaces a voter, that voter loses its vote in the
-    /// same change.
+    /// Promote a learner to voter. If the learner replaces an existing voter, the old voter is
+    /// demoted in the same configuration change.
     Promote {
-        /// The learner that gets a vote.
+        /// The learner to promote to voter.
         add: RaftId,
-        /// The voter that becomes a learner.
+        /// The voter to demote to learner, if any.
         remove: Option<RaftId>,
     },
-    /// Stop replicating to a learner that was replaced or must leave.
+    /// Stop replicating to a learner that has been replaced or is leaving the cluster.
     RemoveLearner(RaftId),
-    /// Make a voter a learner. The member keeps its Raft id and its log.
+    /// Demote a voter to learner. The member keeps its Raft id and its log.
     RemoveVoter(RaftId),
-    /// Pass the leadership on to another voter.
+    /// Transfer leadership to another voter.
     HandOver {
         /// The voter that becomes the leader.
         to: RaftId,
     },
-    /// Write into the log that this member is up.
+    /// Commit a log entry that sets this member's status to `Up`.
     MarkUp(RaftId),
-    /// Write into the log that this member is removed for good (tombstone). The other nodes answer
-    /// a removed node only with `Removed`.
+    /// Commit a tombstone, which is a log entry that marks this member as permanently removed. The
+    /// other nodes respond to every request from a removed node with `Removed`.
     Revoke(RaftId),
 }
 
-/// Returns the leader's next step towards the wanted membership; `None` if there is nothing to do
-/// now.
+/// Returns the leader's next step towards the desired membership, or `None` if there is currently
+/// nothing to do.
 pub fn next_step(view: &View) -> Option<Step> {
     if view.is_changing || !view.voters.contains(&view.me) {
         return None;
@@ -135,7 +144,7 @@ impl View {
         self.members.get(&id).is_some_and(|m| m.status == Status::Leaving || replaced())
     }
 
-    /// Returns whether the member should lose its vote.
+    /// Returns whether the member should be demoted from voter to learner.
     fn loses_vote(&self, id: RaftId) -> bool {
         self.is_spared(id) || self.is_departing(id)
     }
@@ -144,10 +153,13 @@ impl View {
         id != self.me && self.members.get(&id).is_some_and(|m| m.status == Status::Cleaned)
     }
 
-    /// Returns whether this voter was cleaned and its vote is not needed. A vote is taken only if
-    /// fewer voters then suffice for a decision: of 4 voters 3 must agree, of 3 voters 2. Without
-    /// the vote of one of 3 members, the other two could not decide alone any more when the third
-    /// is back and another one fails.
+    /// Returns whether the leader should demote this voter because of a long absence (status
+    /// `Cleaned`). Demoting a voter is worthwhile only if the smaller group needs fewer votes for a
+    /// majority. For example, going from 4 voters to 3 reduces the quorum from 3 to 2. Going from 3
+    /// voters to 2 would gain nothing, because the quorum would still be 2. Going from 3 voters to
+    /// 2 would also be risky. Suppose that one of three voters is demoted and later comes back. If
+    /// a demoted node comes back without its vote, the cluster still needs both remaining voters
+    /// for a quorum.
     fn is_spared(&self, id: RaftId) -> bool {
         let cleaned: Vec<RaftId> =
             self.voters.iter().copied().filter(|id| self.is_cleaned(*id)).collect();
@@ -161,8 +173,8 @@ impl View {
         self.learners.get(&id).copied().flatten().is_some_and(|lag| lag < PROMOTE_LAG_MAX)
     }
 
-    /// Returns whether the leader can reach a majority of the nodes in `voters`. Returns false if
-    /// there are no voters.
+    /// Returns whether the leader can reach a majority of the nodes in `voters`. Returns `false` if
+    /// `voters` is empty.
     fn can_decide(&self, voters: &BTreeSet<RaftId>) -> bool {
         let reached = voters.iter().filter(|id| self.can_reach(**id)).count();
         reached > voters.len() / 2
@@ -173,8 +185,8 @@ impl View {
     }
 }
 
-/// If the leader is about to lose its vote, it first passes the leadership to the most suitable
-/// other voter.
+/// If the leader is about to be demoted to learner, it first transfers leadership to the most
+/// suitable remaining voter.
 fn hand_over(view: &View) -> Option<Step> {
     if !view.loses_vote(view.me) {
         return None;
@@ -209,7 +221,8 @@ fn remove_learner(view: &View) -> Option<Step> {
     None
 }
 
-/// Finds a member whose status must change to `Up`. A joining member is up when it votes.
+/// Finds a member whose status must change to `Up`. A member's status changes from `Joining` to
+/// `Up` after the member has been promoted to voter.
 fn mark_up(view: &View) -> Option<Step> {
     let arrived = |id: &RaftId, member: &Member| match member.status {
         Status::Joining => view.voters.contains(id),
@@ -220,8 +233,9 @@ fn mark_up(view: &View) -> Option<Step> {
     members.find(|(id, member)| arrived(id, member)).map(|(id, _)| Step::MarkUp(*id))
 }
 
-/// Removes the vote of one member that should no longer vote. Unreachable voters come first,
-/// because the leader then reaches a majority more easily.
+/// Chooses one member that should no longer vote, and returns the step that demotes it. If several
+/// voters are due to be demoted, the function picks an unreachable voter first. A quorum is easier
+/// to form if the remaining voters are reachable.
 fn remove_voter(view: &View) -> Option<Step> {
     let removable = |id: &RaftId| {
         let mut rest = view.voters.clone();
@@ -236,7 +250,8 @@ fn remove_voter(view: &View) -> Option<Step> {
 fn promote(view: &View) -> Option<Step> {
     for id in view.learners.keys().copied() {
         let Some(member) = view.members.get(&id) else { continue };
-        // A cleaned member gets its vote back when the log shows that it has returned.
+        // The status `Cleaned` means that a member has been unreachable for a long time. A member
+        // with the status `Cleaned` must not be promoted to voter.
         let is_away = view.is_cleaned(id) || !view.can_reach(id);
         if view.is_departing(id) || is_away || !view.is_level(id) {
             continue;

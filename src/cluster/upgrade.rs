@@ -1,31 +1,34 @@
-//! Decides whether an upgrade can be finished.
+//! Decides whether a cluster upgrade can be finalised.
 //!
-//! The finish raises the feature level of the log, after which an older version of Tern stops at
-//! the log. Every member must therefore run the newest version at that moment. The log's record of
-//! a member that is away proves nothing, because an operator may be taking that member back.
+//! Finalising an upgrade raises the cluster's feature level. The feature level determines which
+//! commands are allowed in the Raft log. If the cluster's feature level is too high for a node's
+//! version of Tern, the node exits when it reads the Raft log. An upgrade can therefore be
+//! finalised only when every member runs the newest version. Every member must also be reachable.
+//! An operator might be downgrading an unreachable member, which would then come back with an older
+//! version of Tern.
 
-/// What the finish must know about one member.
+/// The information about one member that is needed to decide whether an upgrade can be finalised.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
     /// Name of the member.
     pub name: String,
-    /// The highest feature level that the member's version of Tern knows.
+    /// The highest feature level that the member's version of Tern supports.
     pub level: u32,
-    /// Whether the member answers now.
+    /// Whether the member is currently responding.
     pub is_running: bool,
 }
 
-/// The reason why an upgrade cannot be finished.
+/// The reasons why a cluster upgrade cannot be finalised.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FinishRefusal {
-    /// These members have an older version than another member.
+    /// The listed members have not been upgraded yet: another member runs a newer version of Tern.
     #[error(
         "an older version of Tern is on {}: upgrade it there, then run `tern cluster upgrade \
          finish`",
         .0.join(", ")
     )]
     Older(Vec<String>),
-    /// These members do not answer.
+    /// The listed members do not respond.
     #[error(
         "no answer from {}: start each with the new version, or take it out with `tern cluster \
          remove`, then run `tern cluster upgrade finish`",
@@ -34,10 +37,11 @@ pub enum FinishRefusal {
     Away(Vec<String>),
 }
 
-/// Returns the feature level to which the log can rise; `None` if no member knows a higher level
-/// than `level`, the present one.
+/// Returns the feature level that the cluster can be upgraded to. `level` is the cluster's current
+/// feature level. Returns `None` if no member supports a higher feature level than the current one.
 ///
-/// * Errors: [`FinishRefusal`]. Members that are away are named first.
+/// * Errors: [`FinishRefusal`]. If both errors apply, the function reports the unreachable members
+///   rather than the outdated ones.
 pub fn decide_finish(level: u32, members: &[Version]) -> Result<Option<u32>, FinishRefusal> {
     let Some(newest) = members.iter().map(|one| one.level).max().filter(|newest| *newest > level)
     else {

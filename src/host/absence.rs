@@ -1,8 +1,10 @@
-//! Logs when another member becomes unreachable, and when it can be reached again.
+//! Logs a message when another member becomes unreachable, and when that member becomes reachable
+//! again.
 //!
-//! One log line reports the start of an absence and its reason. Another log line reports the end of
-//! the absence and its length. The node logs no other failures to reach that member. If a member
-//! disconnects repeatedly, the node logs only some of its absences.
+//! When a member becomes unreachable, the node logs one line that includes the cause. When the
+//! member becomes reachable again, the node logs a second line that includes the duration of the
+//! outage. Individual failed attempts to reach a member are not logged. If a member disconnects
+//! repeatedly, the log lines about its outages are rate-limited.
 
 use std::collections::BTreeMap;
 
@@ -16,33 +18,37 @@ use crate::world::World;
 
 /// How often this node checks the links to the other members.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// A member counts as away after it was unreachable for this long. A shorter interruption is not
-/// logged.
+/// How long a member must be unreachable before the node reports an outage. The delay keeps brief
+/// network interruptions out of the log.
 const AWAY_AFTER: Duration = Duration::from_secs(2);
 
 /// A log line about another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum News {
-    /// The member is away. The number counts the member's absences since the last such log line.
+    /// The member has become unreachable. Logging is rate-limited, so one log line can cover
+    /// several outages. The `u64` is the number of outages that this log line covers: the current
+    /// outage and any unlogged ones before it.
     Away(u64),
-    /// The member can be reached again after this time.
+    /// The member is reachable again after an outage of the given duration.
     Back(Duration),
 }
 
-/// The record of one member's absences.
+/// Tracks the periods during which one member is unreachable.
 #[derive(Clone, Copy, Debug, Default)]
 struct Absence {
-    /// Time since which the member is unreachable; `None` while it can be reached.
+    /// The time at which the member became unreachable, or `None` if the member is currently
+    /// reachable.
     since: Option<Instant>,
-    /// Whether the current absence has been counted.
+    /// Whether the log rate limiter has already counted the current outage. The rate limiter must
+    /// count each outage only once.
     counted: bool,
-    /// Whether the current absence has been logged.
+    /// Whether the member's current outage has been logged.
     logged: bool,
     seldom: Seldom,
 }
 
 impl Absence {
-    /// Updates the record, and returns a log line if one is due.
+    /// Updates the member's reachability state, and returns a log line if one is due.
     ///
     /// * `is_reached`: whether the member can be reached now.
     fn look(&mut self, now: Instant, is_reached: bool) -> Option<News> {
@@ -100,8 +106,9 @@ mod tests {
 
     /// Simulates a member whose connection is checked four times a second.
     ///
-    /// * `is_reached`: returns whether the member can be reached in this second.
-    /// * Returns the log lines, each with its second.
+    /// * `is_reached`: a callback that returns whether the member is reachable during the given
+    ///   second of the simulation.
+    /// * Returns the log lines, each paired with its timestamp in seconds.
     fn lines(seconds: u64, is_reached: impl Fn(u64) -> bool) -> Vec<(u64, News)> {
         let mut absence = Absence::default();
         let look = |quarter: u64| {

@@ -1,9 +1,10 @@
-//! Advice for an operator about the members of the cluster. `tern cluster status` prints it.
+//! Builds the advice about cluster members that `tern cluster status` prints for the operator.
 
 use node::api::wire::MemberInfo;
 use store::MemberStatus;
 
-/// Returns the advice that follows from the list of members.
+/// Returns advice for the operator if the quorum is lost, the cluster has only two members, or a
+/// joining node is unreachable.
 pub(crate) fn about_members(members: &[MemberInfo], quorum: bool) -> Vec<String> {
     let mut advice = Vec::new();
     if !quorum {

@@ -11,20 +11,20 @@ use crate::message::raft::codec::{decode_entry, decode_snapshot, decode_vote};
 use crate::message::raft::types::Payload;
 use crate::storage::{Database, Meta, StorageError};
 
-/// The replicated state after a certain log entry.
+/// The replicated state as of a particular log entry.
 #[derive(Clone, Debug)]
 pub struct StoredState {
     /// Index of the last log entry that the state includes; `None` if the state includes no entry.
     pub through: Option<u64>,
-    /// The replicated state after the entry `through`.
+    /// The contents of the replicated state.
     pub state: State,
 }
 
-/// Returns the command in a record of the log. Returns `None` for an entry without a command, such
-/// as the first entry of a new leader or a change of members.
+/// Extracts the command from a stored Raft log record. Returns `None` for an entry without a
+/// command, such as a new leader's first entry or a membership change.
 ///
 /// * `index`: index of the log entry, which is also the key of its record.
-/// * Errors: [`StorageError::Unreadable`] if this version does not know the encoding of the record.
+/// * Errors: [`StorageError::Unreadable`] if this version of Tern cannot decode the record.
 pub fn command_of(index: u64, record: &Bytes) -> Result<Option<Bytes>, StorageError> {
     let entry = decode_entry(index, record).map_err(|error| error.at("log", index))?;
     Ok(match entry.payload {
@@ -33,7 +33,7 @@ pub fn command_of(index: u64, record: &Bytes) -> Result<Option<Bytes>, StorageEr
     })
 }
 
-/// Returns the term in which the log entry of this record was appended.
+/// Returns the Raft term of the log entry stored in `record`.
 ///
 /// * Errors: the same errors as [`command_of`].
 pub fn term_of(index: u64, record: &Bytes) -> Result<u64, StorageError> {
@@ -44,11 +44,12 @@ pub fn term_of(index: u64, record: &Bytes) -> Result<u64, StorageError> {
 /// A stored Raft vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vote {
-    /// The term in which the vote was given.
+    /// The term in which the vote was cast.
     pub term: u64,
     /// Raft id of the node that received the vote.
     pub leader: u64,
-    /// Whether a quorum has elected the node `leader`.
+    /// Whether the candidate is known to have won the election. openraft stores this flag with the
+    /// vote.
     pub elected: bool,
 }
 
@@ -61,7 +62,8 @@ pub fn vote_of(record: &[u8]) -> Result<Vote, StorageError> {
     Ok(Vote { term, leader, elected: vote.committed })
 }
 
-/// Returns the index of the last log entry in the snapshot, from the record [`Meta::Snapshot`].
+/// Decodes the record [`Meta::Snapshot`], and returns the index of the last log entry that the
+/// snapshot includes.
 ///
 /// * Errors: the same errors as [`command_of`].
 pub fn reach_of(record: &[u8]) -> Result<Option<u64>, StorageError> {
@@ -69,8 +71,8 @@ pub fn reach_of(record: &[u8]) -> Result<Option<u64>, StorageError> {
     Ok(record.meta.last_log_id.map(|last| last.index()))
 }
 
-/// Reads the replicated state from the current snapshot. If there is no snapshot, returns the state
-/// before the first log entry.
+/// Reads the replicated state from the current snapshot. Returns the empty initial state if there
+/// is no snapshot.
 ///
 /// * Errors: if a record is damaged, if a piece of the snapshot is missing, or if this version
 ///   cannot read the data.

@@ -1,5 +1,7 @@
-//! Saves the frames that wait for the log when a node moves its storage to another folder. The node
-//! takes them into its new storage, and proposes them when it belongs to their cluster again.
+//! Carries a node's buffered uplinks over to a new database when the node abandons its old one.
+//! These are uplinks that the cluster has not committed yet. The node saves the uplinks to a
+//! separate file, restarts with an empty database, and then imports the file. After rejoining the
+//! cluster, the node submits the saved uplinks to be committed.
 
 use bytes::Bytes;
 use minicbor::bytes::ByteVec;
@@ -9,8 +11,8 @@ use crate::forming::FormError;
 use crate::storage::{Batch, Op, StorageError};
 use crate::world::{Kept, World};
 
-/// Writes the waiting frames of this storage to a small file. Call this before the storage is
-/// moved.
+/// Copies the node's buffered uplinks from the database to a separate file. Call this function
+/// before moving the storage to another folder.
 ///
 /// * Errors: if the storage cannot be read, or the file cannot be written.
 pub fn carry_frames<W: World>(world: &W, disk: &W::Disk) -> Result<(), FormError> {
@@ -29,7 +31,8 @@ pub fn carry_frames<W: World>(world: &W, disk: &W::Disk) -> Result<(), FormError
     world.keep(Kept::Frames, Some(&bytes)).map_err(FormError::Kept)
 }
 
-/// Writes the frames from the small file into the storage of a node that starts.
+/// Imports the uplinks that `carry_frames` saved from the node's previous database. Runs at
+/// startup.
 pub(crate) async fn take_in<W: World>(world: &W, disk: &W::Disk) -> Result<(), FormError> {
     let Some(kept) = world.kept(Kept::Frames).map_err(FormError::Kept)? else { return Ok(()) };
     let frames: Vec<(ByteVec, ByteVec)> = minicbor::decode(&kept).map_err(|error| {

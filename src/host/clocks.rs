@@ -1,8 +1,10 @@
-//! Watches the wall clocks of the members while the node runs.
+//! Monitors the wall clocks of the cluster members while the node runs.
 //!
-//! [`cluster::clocks`] finds out which clocks are wrong. This module logs when a clock becomes
-//! wrong and when it is right again. The status of the cluster also names each wrong clock. If a
-//! wrong clock has set the state time too far ahead, the leader sets it back.
+//! [`cluster::clocks`] determines which clocks are wrong. This module logs a message when a
+//! member's clock goes wrong, and another when the clock is correct again. The cluster status
+//! report also lists every member whose clock is wrong. The cluster has a shared wall-clock time,
+//! which is part of the replicated state and is taken from the leader's clock. If a wrong clock has
+//! pushed the cluster's replicated time too far ahead, the leader sets the time back.
 
 use std::sync::Arc;
 
@@ -17,12 +19,12 @@ use crate::peer::Peers;
 use crate::runtime::AsyncRuntime;
 use crate::world::World;
 
-/// How often this node compares the clocks.
+/// How often this node compares the members' wall clocks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The end of the advice about a wrong clock.
+/// Every warning about a wrong clock ends with this text, which tells the operator to enable NTP.
 const REMEDY: &str = "from the network (`timedatectl set-ntp true`)";
 
-/// Compares the clocks regularly until the node stops.
+/// Compares the members' wall clocks periodically until the node stops.
 pub(crate) async fn watch<W: World>(world: W, peers: Peers<W>, office: Arc<Office<W>>) {
     let me = office.identity.raft_id;
     let (mut reported, mut set_back) = (Reported::default(), SetBack::default());
@@ -83,17 +85,22 @@ fn name_of<W: World>(peers: &Peers<W>, me: u64, id: u64) -> String {
     found.map_or_else(|| id.to_string(), |one| one.name)
 }
 
-/// Returns a text that describes a member's wrong clock and says what the operator can do.
+/// Returns a message that describes a member's wrong clock and tells the operator how to fix it.
 fn complaint<W: World>(peers: &Peers<W>, me: u64, compared: &Comparison, id: u64) -> String {
     let ahead = compared.ahead.get(&id).copied().flatten().unwrap_or(0);
     let (name, reference) = (name_of(peers, me, id), name_of(peers, me, compared.reference));
     sentence(&name, ahead, (!compared.is_right).then_some(reference.as_str()))
 }
 
-/// Returns the advice about one wrong clock.
+/// Formats a warning that a member's clock is ahead or behind.
 ///
-/// * `ahead`: time by which the clock is ahead of the reference clock, in microseconds.
-/// * `doubtful`: name of the member with the reference clock, if that clock may also be wrong.
+/// * `ahead`: the offset of the member's clock from the reference clock, in microseconds. A
+///   positive offset means that the member's clock is ahead.
+/// * `doubtful`: set if the reference clock is not trusted. The value is the name of the member
+///   that provides the reference clock. A clock is trusted if it agrees with a majority of the
+///   members. If two clocks differ and neither agrees with a majority, either of them might be
+///   wrong. When it is unclear which of two members has the wrong time, the warning names both
+///   members.
 fn sentence(name: &str, ahead: i64, doubtful: Option<&str>) -> String {
     let (long, side) = (span(ahead), if ahead < 0 { "behind" } else { "ahead of" });
     match doubtful {
@@ -108,7 +115,9 @@ fn sentence(name: &str, ahead: i64, doubtful: Option<&str>) -> String {
     }
 }
 
-/// Formats a time difference in the largest unit that gives a value of 2 or more.
+/// Formats a time difference in whole seconds, minutes, hours or days. The function picks the
+/// largest unit that gives a value of at least 2. For example, 90 seconds is shown as "90 s", but
+/// 120 seconds as "2 minutes".
 fn span(difference: i64) -> String {
     let seconds = Duration::from_micros(difference.unsigned_abs()).as_secs();
     let units = [(24 * 3_600, "days"), (3_600, "hours"), (60, "minutes")];

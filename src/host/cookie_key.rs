@@ -1,16 +1,18 @@
-//! The keys that stand for the cluster's cookie in the handshake between nodes.
+//! Keys derived from the cluster cookie (the shared secret), for use in the handshake between
+//! nodes.
 
-/// The key that represents the cookie in the handshake: Argon2id of the cookie's text.
+/// A pre-shared key for the handshake between nodes. Argon2id derives the key from the text of the
+/// cluster cookie.
 #[derive(Clone, PartialEq, Eq, zeroize::ZeroizeOnDrop)]
 pub struct CookieKey([u8; 32]);
 
 impl CookieKey {
-    /// Wraps a key that was already derived from a cookie.
+    /// Wraps a key that has already been derived from a cluster cookie.
     pub const fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// Returns the secret bytes of the key, which only ciphers are allowed to use.
+    /// Returns the secret bytes of the key. Only cryptographic code is allowed to use these bytes.
     pub(crate) const fn expose(&self) -> &[u8; 32] {
         &self.0
     }
@@ -22,11 +24,12 @@ impl core::fmt::Debug for CookieKey {
     }
 }
 
-/// The keys of the cookies that a node has at one moment.
+/// The pre-shared keys that a node currently accepts in handshakes with other nodes. Each key is
+/// derived from a cluster cookie.
 #[derive(Clone, Debug)]
 pub struct CookieKeys {
-    /// The key with which the node calls other nodes.
+    /// The pre-shared key that this node uses when it connects to another node.
     pub current: CookieKey,
-    /// A second key that the node accepts during a rotation of the cookie.
+    /// A second pre-shared key that the node accepts while the cluster cookie is being rotated.
     pub other: Option<CookieKey>,
 }

@@ -1,8 +1,8 @@
-//! Answers the requests of other nodes: Raft's requests, proposals to the log, requests for
-//! admission, and requests for rows of the event log.
+//! Handles requests from other nodes: Raft RPCs, forwarded proposals, requests to join the cluster,
+//! and requests for rows of the event log.
 //!
-//! A node that has no cluster yet handles only messages about the founding of a cluster. A node of
-//! another cluster gets neither log entries nor event rows of this cluster.
+//! A node that has no cluster yet handles only messages about the founding of a cluster. A node
+//! that belongs to a different cluster is never sent this cluster's log entries or event rows.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -32,26 +32,28 @@ use crate::raft::ConsensusOf;
 use crate::runtime::{AsyncRuntime, detach, once};
 use crate::world::{Kept, World};
 
-/// How long this node waits for the log to decide a command about members.
+/// How long this node waits for the cluster to commit a membership command.
 const DECIDE_MAX: Duration = Duration::from_secs(6);
-/// Time limit for the leader to report how many log entries each member lacks.
+/// Timeout for asking the leader about the members' replication lag.
 const LAGS_MAX: Duration = Duration::from_millis(500);
-/// Answer to a request for admission, while this node is about to join another cluster.
+/// While this node is preparing to move to another cluster, it refuses to admit new members and
+/// returns this error.
 const JOINING: &str = "this node is about to join another cluster itself";
-/// Answer to a request for admission to a cluster that this node has left.
+/// The error returned when another node asks to join a cluster that this node has left.
 const ELSEWHERE: &str = "it is no member of that cluster any more";
-/// Answer to a request for admission from a new node, after this node has left its cluster.
+/// The error for an automatic join request to a node that now runs standalone after leaving its
+/// cluster.
 const ALONE: &str = "it is no member of its cluster any more and stays alone until an operator \
                      lets one of the two nodes join the other";
-/// Number of attempts to send a message to a node that is not a member, and the pause between two
-/// attempts.
+/// Number of attempts to send a message to a non-member. `TELL_PAUSE` is the delay between two
+/// attempts to send the message.
 const TELL_TRIES: u32 = 10;
 const TELL_PAUSE: Duration = Duration::from_millis(200);
-/// Maximum size of the event rows in one answer, in bytes.
+/// Maximum total size of the event rows in one response, in bytes.
 const ROWS_BYTES_MAX: usize = 1 << 20;
-/// Maximum number of messages from other nodes that can wait until the node's loop handles them.
+/// Maximum number of messages from other nodes that can be queued for this node's main loop.
 const UNHEARD_MAX: usize = 16_384;
-/// Maximum number of event rows in one answer.
+/// Maximum number of event rows in one response.
 const ROWS_MAX: usize = 2_000;
 
 /// The parts of a node that exist only after the node has become a member of a cluster.
@@ -62,36 +64,39 @@ pub(crate) struct Office<W: World> {
     pub(crate) address: PeerAddress,
     pub(crate) disk: W::Disk,
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
-    /// When another node was last allowed to join this cluster. That node restarts to do so.
+    /// The time at which this node last approved a request to join this cluster. An approved node
+    /// restarts before it joins, so it is briefly unreachable.
     pub(crate) announced: Mutex<Option<Instant>>,
-    /// True while this node invites another node into its cluster. During an invitation, this node
-    /// does not join another cluster itself.
+    /// True while this node is inviting another node to join this cluster. While this node is
+    /// inviting another node, it rejects invitations from other clusters.
     pub(crate) inviting: AtomicBool,
-    /// True if this node has left its cluster and waits for a new command of its operator.
+    /// True if this node has left its cluster and is waiting for a new command from the operator.
     pub(crate) left: AtomicBool,
     pub(crate) told: Mailbox<W::Runtime, Told<W::Runtime>>,
-    /// Number of messages from other nodes that the node's loop has not handled yet.
+    /// Number of messages from other nodes that this node's main loop has not handled yet.
     pub(crate) unheard: Arc<AtomicUsize>,
-    /// Number and duration of this node's proposals to the log, for the metrics.
+    /// Metrics on the count and duration of this node's Raft proposals.
     pub(crate) proposals: Arc<Proposals>,
-    /// A running node of the parent cluster, if this node has met one.
+    /// A cluster can be rebuilt from a backup or from a surviving node's data. If this cluster was
+    /// rebuilt and a node of the old cluster is still running, this field records that node.
     pub(crate) kin: Kin,
 }
 
-/// Answers the requests of other nodes and handles their messages.
+/// Handles requests and one-way messages from other nodes.
 pub(crate) struct FrontDesk<W: World> {
     pub(crate) peers: Peers<W>,
     pub(crate) board: Board,
     pub(crate) heard: Mailbox<W::Runtime, Heard>,
     pub(crate) office: OnceLock<Arc<Office<W>>>,
-    /// The content of this node's storage, while the node may lack log entries that it has
-    /// confirmed.
+    /// A summary of the Raft log on this node's disk. This field is set only if the node suspects
+    /// that its disk has lost acknowledged log entries.
     pub(crate) recalled: OnceLock<Recollection>,
 }
 
 impl<W: World> FrontDesk<W> {
-    /// Creates the object that answers the requests of other nodes. Before the node is a member of
-    /// a cluster, this object only forwards messages about founding a cluster.
+    /// Creates the handler for requests from other nodes. Until this node belongs to a cluster, the
+    /// handler passes Paxos messages on to the cluster bootstrap code. During that time, messages
+    /// for the node's main loop are dropped.
     pub(crate) fn new(
         peers: Peers<W>,
         board: Board,
@@ -116,8 +121,9 @@ impl<W: World> FrontDesk<W> {
         }
     }
 
-    /// Sends the founders' decision to a node that has missed it and still tries to found the
-    /// cluster. The receiving node is not a member yet, so this function opens a new link to it.
+    /// Notifies a node that the cluster has already been founded. Until a node learns that the
+    /// cluster exists, it keeps trying to create one. This node keeps connections open only to
+    /// members, so it opens a temporary connection for this message.
     fn tell_stranger(&self, caller: &Caller, tell: Tell) {
         let address = caller.hello.address.clone();
         let link = Link::open(self.peers.clone(), address, Whom::Node(caller.key));
@@ -160,8 +166,9 @@ impl<W: World> Desk for FrontDesk<W> {
                 Err(why) => Answer::No(Denial::Because(why)),
             };
         }
-        // Do not check whether the requesting node is in this node's list of members. The log entry
-        // that admitted the requesting node might not have arrived yet.
+        // Do not check whether the requesting node is in this node's list of members. The requester
+        // might have joined so recently that this node's copy of the member list does not include
+        // it yet.
         if caller.hello.cluster != Some(office.identity.cluster) {
             return Answer::No(Denial::Because("another cluster".into()));
         }
@@ -212,10 +219,11 @@ impl<W: World> Desk for FrontDesk<W> {
 }
 
 impl<W: World> Office<W> {
-    /// Passes a message from another node to the node's loop. This function never waits, because
-    /// Raft's requests arrive over the same connection. If [`UNHEARD_MAX`] messages are waiting
-    /// already, the function drops the new message. Messages can get lost, so the sender keeps
-    /// important data until the log contains it.
+    /// Passes a message from another node to this node's main loop. This function never blocks,
+    /// because blocking would delay the Raft requests that share the peer connection. If
+    /// [`UNHEARD_MAX`] messages are already queued, the function drops the new message. It is safe
+    /// to drop a message, because the sender keeps any important data until that data is in the
+    /// Raft log.
     fn hear(&self, from: u64, bytes: Vec<u8>) {
         if self.unheard.fetch_add(1, Ordering::Relaxed) >= UNHEARD_MAX {
             self.unheard.fetch_sub(1, Ordering::Relaxed);
@@ -224,8 +232,9 @@ impl<W: World> Office<W> {
         self.local.push(Local::Heard { from, bytes: bytes.into() });
     }
 
-    /// Returns whether the request is for another member than this one. A node that has lost its
-    /// storage has a new raft id, and must not answer for its old raft id.
+    /// Returns whether the request is addressed to a member other than this node. A node that has
+    /// lost its storage is given a new raft id, and must not respond to requests for its old raft
+    /// id.
     fn is_mistaken(&self, caller: &Caller) -> bool {
         let own = self.identity.raft_id;
         caller.hello.to.is_some_and(|to| to != own)
@@ -241,9 +250,9 @@ impl<W: World> Office<W> {
         answer.await.unwrap_or(Answer::No(Denial::NotReady))
     }
 
-    /// Returns consecutive event rows, beginning with the number `from`, as many as fit into one
-    /// answer. The answer ends before the first row that this node lacks. Another member might have
-    /// the missing row.
+    /// Returns as many consecutive event rows as fit into one response, starting at sequence number
+    /// `from`. If this node is missing one of the requested event rows, the response contains only
+    /// the rows before that gap. Another member might have the rows that this node is missing.
     fn rows(&self, from: u64, to: u64) -> Answer {
         let rows = match self.disk.database().event_rows(from, ROWS_MAX) {
             Ok(rows) => rows,
@@ -266,7 +275,7 @@ impl<W: World> Office<W> {
         Answer::Rows(within.map(row).collect())
     }
 
-    /// Proposes a command to the log and waits for the reply.
+    /// Proposes a command to the cluster and waits for the reply.
     pub(crate) async fn decide(&self, request: RequestId, command: Command) -> Option<Reply> {
         let (sender, answer) = once::<W::Runtime, _>();
         let proposal = Proposal { request, command };
@@ -276,7 +285,7 @@ impl<W: World> Office<W> {
     }
 
     /// Calls `look` with the current replicated state, and returns the result. Returns `None` if
-    /// the node has ended.
+    /// the node has stopped.
     pub(crate) async fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&State) -> T + Send + 'static,
@@ -292,7 +301,9 @@ impl<W: World> Office<W> {
     async fn admit(&self, peers: &Peers<W>, caller: &Caller, request: [u8; 16]) -> Answer {
         let because = |why: &str| Answer::No(Denial::Because(why.to_owned()));
         if caller.hello.cluster.is_some() {
-            // A member that may have lost a part of the log is admitted as a new member.
+            // A member of this cluster might have lost part of its Raft log. A member with an
+            // incomplete log asks to rejoin the cluster as a new member. The node then gets a new
+            // raft id.
             if !caller.hello.doubtful || caller.hello.cluster != Some(self.identity.cluster) {
                 return because("it has a cluster");
             }
@@ -325,15 +336,17 @@ impl<W: World> Office<W> {
             }
             Some(_) | None => return Answer::No(Denial::NoQuorum),
         };
-        // The log repeats its first answer to a repeated request. Since its admission, the member
-        // might have been removed, or might have lost its log.
+        // If the admission request is a retry, the state machine returns the same raft id as the
+        // first time. That raft id might no longer be usable. Since the first attempt, the cluster
+        // might have removed the node, or the node might have lost its log.
         if self.look(move |state| is_taken(state, id)).await.unwrap_or(false) {
             let why = "that admission is used up: ask under another name";
             return Answer::No(Denial::Refused(why.to_owned()));
         }
-        // This node may have begun to join another cluster while the log was deciding the
-        // admission. The refused node must ask another member, or ask this node again after the
-        // join.
+        // This node might have started to join another cluster while it waited for the new member
+        // to be admitted. If so, reject the request, because this node is about to leave its
+        // current cluster. The requesting node must then send its request to another member, or
+        // retry later.
         if peers.hello().joining {
             return because(JOINING);
         }
@@ -346,8 +359,9 @@ impl<W: World> Office<W> {
         }))
     }
 
-    /// Whether this node has left its cluster and has had no other members since then. A new node
-    /// must not found a cluster with a node that has left its own cluster.
+    /// Returns whether this node runs standalone because it has left its cluster. A node that has
+    /// left its cluster must stay alone until an operator decides otherwise, so it does not admit
+    /// new nodes automatically.
     async fn stays_alone(&self, peers: &Peers<W>) -> bool {
         let kept = peers.world().kept(Kept::Intent).ok().flatten();
         let intent = kept.and_then(|bytes| Intent::decode(&bytes));
@@ -355,7 +369,7 @@ impl<W: World> Office<W> {
         is_left && self.look(|state| state.live_members().count()).await == Some(1)
     }
 
-    /// Answers another node's invitation to join that node's cluster.
+    /// Handles an invitation from another node to join the inviter's cluster.
     async fn invited(&self, peers: &Peers<W>, caller: &Caller, address: String) -> Answer {
         let free = self.look(|state| (state.live_members().count(), state.device_count())).await;
         match free {
@@ -363,8 +377,9 @@ impl<W: World> Office<W> {
             Some(_) => return Answer::No(Denial::Because("the node is no longer empty".into())),
             None => return Answer::No(Denial::NotReady),
         }
-        // Check first that this node can reach the other cluster, because the node moves its own
-        // data away before it joins.
+        // To join the other node's cluster, this node has to move its data aside and restart with
+        // an empty database. Before giving up the local data, check that this node can connect to
+        // the node that sent the invitation.
         if let Err(why) = peers.dial(&address, Some(caller.key)).await {
             let why = format!("it does not reach this node at {address} (cluster.address?): {why}");
             return Answer::No(Denial::Because(why));
@@ -377,11 +392,13 @@ impl<W: World> Office<W> {
         Answer::Yes
     }
 
-    /// Checks whether this cluster would admit a node that still belongs to another cluster. A node
-    /// must ask before it gives up its data, because a later refusal would leave it without data
-    /// and cluster.
+    /// Checks in advance whether a node from another cluster is allowed to join this cluster. The
+    /// joining node leaves its old cluster only after this check has passed. Otherwise, a node
+    /// could leave its old cluster, be rejected by the new cluster, and end up empty and in no
+    /// cluster.
     ///
-    /// * Errors: the reason why this cluster would not admit the node, as text for an operator.
+    /// * Errors: a message for the operator that explains why this cluster would not admit the
+    ///   node.
     pub(crate) async fn may_admit(
         &self,
         peers: &Peers<W>,
@@ -422,7 +439,7 @@ impl<W: World> Office<W> {
         }
     }
 
-    /// If this node is the leader, reports how many log entries each member lacks.
+    /// If this node is the leader, returns each member's replication lag, in log entries.
     fn own_lags(&self) -> Answer {
         let status = self.consensus.status();
         if status.leader != Some(status.id) {
@@ -431,7 +448,7 @@ impl<W: World> Office<W> {
         Answer::Lags(self.consensus.composition().lag)
     }
 
-    /// Asks the leader how many log entries each member lacks.
+    /// Asks the leader for each member's replication lag, in log entries.
     pub(crate) async fn lags(&self, peers: &Peers<W>) -> BTreeMap<u64, u64> {
         let mut answer = Some(self.own_lags());
         if let Some(Answer::No(Denial::NotLeader(Some(leader)))) = answer {
@@ -467,8 +484,10 @@ pub(crate) fn contacts(state: &State) -> Vec<Contact> {
     state.live_members().map(contact).collect()
 }
 
-/// A new node replaces a member with the same key, because the log of that member is lost. A new
-/// node also replaces an unreachable member with the same name.
+/// Returns the existing member that a newly admitted node replaces, if any. A member asks to join
+/// again only if it has lost its Raft log. A joining node therefore replaces the existing member
+/// that has the same identity key. A new node with a different key replaces an existing member if
+/// that member has the same name and is unreachable.
 fn replaced(state: &State, plate: &Nameplate, alive: &[u64]) -> Option<NodeId> {
     let mut candidates = state.live_members().filter(|(id, member)| {
         let same_key = member.plate.key == plate.key;
@@ -479,8 +498,9 @@ fn replaced(state: &State, plate: &Nameplate, alive: &[u64]) -> Option<NodeId> {
     candidates.next().map(|(id, _)| id)
 }
 
-/// Returns whether a raft id can no longer be assigned: a node has started under it, or the member
-/// was removed.
+/// Returns whether a raft id has already been used, and is therefore unavailable to a joining node.
+/// A raft id cannot be assigned again after a node has booted with it, or after its member has been
+/// removed.
 fn is_taken(state: &State, id: NodeId) -> bool {
     let begun = |member: &Member| member.status != MemberStatus::Joining || member.boot > 0;
     state.member(id).is_some_and(begun)

@@ -1,20 +1,27 @@
-//! Decides what a member does if its data folder is a copy or an older state of itself. On an
-//! outdated data folder, a member may have lost votes and log entries that it has confirmed.
+//! Handles a member that boots with a copied or rolled-back data folder. A copied or rolled-back
+//! folder might lack the member's latest Raft votes and acknowledged log entries.
 //!
-//! The member neither votes nor confirms log entries, and keeps all its data. The member asks the
-//! other members about their logs until one of two cases is certain:
+//! A member that boots from such a copy keeps its data, but does not take part in Raft yet. It
+//! casts no votes and acknowledges no log entries. Instead, the member repeatedly asks the other
+//! members about their Raft logs. The member can become active again in two cases:
 //!
-//! * A majority of the voters can commit log entries without this member. The cluster then admits
-//!   the node as a new member, and the node sets its data aside.
-//! * All voters have answered, and no majority can commit log entries without this member. The node
-//!   then continues as the same member. Each committed log entry is also on the disk of another
-//!   voter, even if this node has lost it. The node votes for no candidate whose log is shorter
-//!   than the longest log of all voters. The node also votes only in terms that no voter knows yet.
-//!   The node therefore cannot contradict a vote or a confirmation that it has lost. A cluster of
-//!   one node is the simplest case.
+//! * The other voters form a majority and can commit log entries without this member. The node then
+//!   joins the cluster again under a new raft id, and archives the old data folder.
+//! * All other voters are reachable, but they need this member's vote to form a working majority.
+//!   The node then rejoins Raft under its existing raft id. If this node has lost a committed
+//!   entry, at least one other voter still has a copy, because a majority stored the entry. Before
+//!   rejoining, the node saves the highest log position that any voter has reported. From then on,
+//!   the node refuses to vote for a candidate whose log ends before that position. The node also
+//!   moves to a new term, higher than any that the voters have reported. The node might have
+//!   forgotten some of its votes, but they all belong to earlier terms. The node therefore never
+//!   votes twice in one term. Raft thus stays safe, even if the node has forgotten earlier votes or
+//!   acknowledgements. A single-node cluster is the simplest case, because there is no other voter
+//!   to ask.
 //!
-//! Other members can also inform a running member that it has lost confirmed data. The running
-//! member then restarts and follows the same procedure.
+//! Peers remember which data a member has acknowledged, and notify the member if that data later
+//! turns out to be missing. If a peer reports missing data while the member is running, the member
+//! concludes that its data folder is an old copy. The member then restarts and follows the
+//! procedure above.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,46 +51,54 @@ use crate::storage::{Batch, Meta, Op, StorageError};
 use crate::whereabouts;
 use crate::world::{Kept, World};
 
-/// Time limit for a member to answer a request about its log. The member asks its leader before it
-/// answers.
+/// Timeout for asking another member about its Raft log. The timeout allows for an extra round
+/// trip, because the other member first checks with the leader that the cluster has a quorum.
 const RECALL_MAX: Duration = Duration::from_secs(4);
-/// How long all voters must have answered before the node continues as the same member. This pause
-/// gives the other members time to elect a leader without this node. Members that are missing in
-/// the node's old storage can also connect during the pause.
+/// After all voters have responded, the node waits this long before it rejoins Raft under its
+/// existing raft id. The delay gives the other members time to elect a leader without this node.
+/// The delay also gives recently added members time to connect. If a member was added after the
+/// data folder was copied, this node does not know about it and cannot connect to it.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// How often a running member checks whether another member has reported lost data.
+/// How often this node checks for a peer's report of lost data.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// The reason why the node is not ready, before it knows which members are missing.
+/// Explains why a node is not ready just after booting from a copied or rolled-back data folder.
+/// The node gives a more detailed reason after it has found out which members are unreachable.
 const ASKING: &str = "this data folder is a copy or an older state of itself: the node asks the \
                       other members whether it has forgotten something";
 
-/// The next step of a member that may have lost confirmed data.
+/// The next step for a node whose data folder is a copy or was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Verdict {
-    /// Ask the member with this raft id to admit the node as a new member.
+    /// Ask the member with the given raft id to admit this node as a new member.
     Return(u64),
-    /// Continue as the same member, because all voters have answered.
+    /// Rejoin Raft under this node's existing raft id. The node's own term and log might be
+    /// outdated, so it catches up to the voters' highest term and rejects candidates whose logs are
+    /// behind any voter's.
     Continue {
-        /// The highest term that any voter knows, and the end of the longest log.
+        /// The highest term that any voter has seen, and the position of the last entry in the most
+        /// up-to-date log.
         floor: Reach,
-        /// The highest number of this node's starts that any member knows.
+        /// The highest boot counter that any member has recorded for this node.
         starts: u64,
     },
     /// Wait for the voters with these raft ids.
     Wait(BTreeSet<u64>),
 }
 
-/// Decides the next step of a member that may have lost confirmed data.
+/// Chooses the next action for a member whose Raft state might be outdated.
 ///
-/// The longest log contains the newest list of voters, with one exception. After its storage was
-/// copied, a node that was the only voter may have continued alone. The longer log of such a node
-/// does not count against the logs of the other members. A node that has continued alone can only
-/// join as a new member.
+/// The list of voters is normally taken from the most up-to-date Raft log. However, this node's log
+/// might be wrong if its data folder was copied before the cluster had other voters. A node that
+/// boots from such a folder believes that it is still the only voter, and can commit entries that
+/// no other member has. If this node's log lists no other voter and is ahead of every other
+/// member's log, the function treats the log as diverged. The other members then supply the list of
+/// voters. A node whose log has diverged from the cluster's log can only rejoin as a new member.
 ///
-/// * `own`: the raft id of this node, and the content of its storage.
-/// * `others`: the answers of the other members. The map's keys are raft ids.
-/// * `is_patient`: whether all voters have answered for [`PATIENCE`].
+/// * `own`: a summary of this node's own Raft log. `me` is this node's raft id.
+/// * `others`: the responses of the other members, keyed by raft id.
+/// * `is_patient`: whether enough time ([`PATIENCE`]) has passed for the voters to elect a leader.
+///   The wait begins when all voters have responded.
 fn decide(
     (me, own): (u64, &Recollection),
     others: &BTreeMap<u64, Recollection>,
@@ -110,7 +125,8 @@ fn decide(
     }
 }
 
-/// A member that may have lost votes or log entries that it has confirmed.
+/// A member that has booted from a copied or rolled-back data folder. The member must not take part
+/// in Raft yet.
 pub(crate) struct Doubtful<'a, W: World> {
     pub(crate) world: &'a W,
     pub(crate) disk: &'a W::Disk,
@@ -119,12 +135,14 @@ pub(crate) struct Doubtful<'a, W: World> {
 }
 
 impl<W: World> Doubtful<'_, W> {
-    /// Waits until the node can continue as the same member.
+    /// Waits until this node can safely take part in Raft again under its existing raft id.
     ///
-    /// * `boot`: the number of this start.
-    /// * Returns the corrected number of this start.
-    /// * Errors: [`Ended::Rejoin`] after the node was admitted as a new member, [`Ended::Removed`]
-    ///   after it was removed, or a failure of the storage.
+    /// * `boot`: the node's boot count, as stored on its own disk.
+    /// * Returns the boot count that the node must use from now on. The boot count in an old copy
+    ///   of the data folder might be too low. The corrected count is higher than any boot count
+    ///   that the cluster has recorded for this node.
+    /// * Errors: [`Ended::Rejoin`] if the node was admitted as a new member, [`Ended::Removed`] if
+    ///   the node was removed from the cluster, or a storage error.
     pub(crate) async fn settle(&self, boot: u64) -> Result<u64, StartError> {
         self.world.explain(ASKING);
         let mut links = BTreeMap::new();
@@ -145,8 +163,9 @@ impl<W: World> Doubtful<'_, W> {
     ) -> Result<u64, StartError> {
         let me = self.identity.raft_id;
         let (own, members, removed, state_time) = self.recollect()?;
-        // Former members of the cluster can still connect to this node. The node informs them that
-        // they were removed.
+        // A node that was removed from the cluster might still connect to this node. The peer layer
+        // needs the list of removed raft ids, so that it can tell those nodes that they were
+        // removed.
         self.peers().set_members(&[], removed);
         self.desk.recalled.set(own.clone()).ok();
         let mut names: BTreeMap<u64, String> = BTreeMap::new();
@@ -159,8 +178,9 @@ impl<W: World> Doubtful<'_, W> {
         }
         let mut since: Option<Instant> = None;
         loop {
-            // Members may have moved or joined after the storage was copied. Connect to each member
-            // that has connected to this node.
+            // This node's stored member list might be outdated: addresses might have changed, and
+            // new members might have joined. To reach these members anyway, connect back to every
+            // member that connects to this node, using its current address.
             for (key, address) in self.peers().callers() {
                 let link = || Link::open(self.peers().clone(), address.clone(), Whom::Node(key));
                 links.entry(key).or_insert_with(link).readdress(vec![address]);
@@ -193,9 +213,11 @@ impl<W: World> Doubtful<'_, W> {
                     if is_patient || !missing.is_empty() {
                         self.tell(&missing, &names);
                     }
-                    // If all nodes have moved together, only the settings contain their new
-                    // addresses. After a greeting, the node at such an address connects to this
-                    // node.
+                    // If every node changed its network address at the same time, all stored
+                    // addresses are stale. In that case, this node's configuration is the only
+                    // source of current addresses. This node therefore connects to each configured
+                    // address. Each member that is contacted learns this node's new address, and
+                    // can then connect to this node.
                     if !missing.is_empty() && whereabouts::ask(self.peers(), &self.desk.board).await
                     {
                         return Err(StartError::Ended(Ended::Removed));
@@ -206,13 +228,15 @@ impl<W: World> Doubtful<'_, W> {
         }
     }
 
-    /// Reads the log position, the members, the raft ids of removed members, and the state time
-    /// from the storage.
+    /// Loads the Raft log position, the current members, the raft ids of removed members, and the
+    /// time stored in the replicated state.
     fn recollect(&self) -> Result<(Recollection, Vec<Contact>, Vec<u64>, WallTime), StorageError> {
         let Recalled { reach, voters, state } = recall(self.disk.database())?;
         let own = state.member(NodeId(self.identity.raft_id));
         let starts = own.map_or(0, |member| member.boot);
-        // The state has newer addresses than the identity, so the members in the state come first.
+        // If a member appears twice in the list, the caller uses the first address. Put the
+        // addresses from the replicated state first. The addresses in `identity.contacts` were
+        // saved when this node joined the cluster, and might be stale.
         let members = contacts(&state).into_iter().chain(self.identity.contacts.iter().cloned());
         let removed = state.members().filter(|(_, member)| !member.is_live());
         let removed = removed.map(|(id, _)| id.0).collect();
@@ -235,7 +259,8 @@ impl<W: World> Doubtful<'_, W> {
         Some((hello.raft_id.filter(|_| is_member)?, *recalled))
     }
 
-    /// Informs operators which members the node waits for, and what the operators can do.
+    /// Tells the operator which members this node is waiting for, and how to get the node running
+    /// again.
     fn tell(&self, missing: &BTreeSet<u64>, names: &BTreeMap<u64, String>) {
         let name = |id: &u64| names.get(id).cloned().unwrap_or_else(|| format!("member {id}"));
         let missing = missing.iter().map(name).collect::<Vec<_>>().join(", ");
@@ -251,8 +276,8 @@ impl<W: World> Doubtful<'_, W> {
         self.peers().note("doubtful".to_owned(), |_| tracing::warn!("{why}"));
     }
 
-    /// Asks a member to admit this node as a new member. Returns `None` if the member refuses or
-    /// does not answer.
+    /// Asks a member to admit this node as a new member. Returns `None` if the member rejects the
+    /// request or does not respond.
     async fn admitted(&self, link: &Link<W>) -> Result<Option<Admission>, FormError> {
         let kept = self.disk.database().meta(Meta::Admission)?;
         let request = match kept.and_then(|bytes| bytes[..].try_into().ok()) {
@@ -264,8 +289,10 @@ impl<W: World> Doubtful<'_, W> {
             Ok(Answer::Admitted(admission)) => return Ok(Some(*admission)),
             Ok(Answer::No(Denial::Because(why))) => tracing::warn!(reason = %why, "not admitted"),
             Ok(Answer::No(Denial::Refused(why))) => {
-                // The log gives the same answer whenever it receives the same request id. The
-                // stored request id can be that of the node's first admission.
+                // The state machine always returns the same reply for a given request id. This node
+                // might be reusing the request id with which it first joined the cluster. A retry
+                // with the same request id would be rejected again. Generate a new id for the next
+                // attempt.
                 tracing::info!(reason = %why, "not admitted under this request");
                 draw_request(self.world, self.disk).await?;
             }
@@ -274,7 +301,8 @@ impl<W: World> Doubtful<'_, W> {
         Ok(None)
     }
 
-    /// Stores the admission, so that the node becomes a new member at its next start.
+    /// Saves the cluster's `Admission` response, so that this node starts as a new member at its
+    /// next boot.
     fn return_as(&self, admission: Admission) -> Result<StartError, FormError> {
         let cluster = Some(self.identity.cluster);
         let target = admission.members.first().map(|one| one.address.clone()).unwrap_or_default();
@@ -290,8 +318,8 @@ impl<W: World> Doubtful<'_, W> {
         Ok(StartError::Ended(Ended::Rejoin))
     }
 
-    /// Gives up the lost cluster, as the operator asks. The node restarts, and continues alone with
-    /// its data.
+    /// Carries out `tern cluster recover`, which rebuilds the cluster without the unreachable
+    /// members. The node restarts and forms a new single-node cluster from its own data.
     fn give_up(&self, state_time: WallTime, end_sessions: bool) -> Result<StartError, FormError> {
         let is_old = self.world.now().wall.since(state_time) > SAVED_AGE_MAX;
         let (from, end_sessions) = (self.identity.cluster, end_sessions || is_old);
@@ -300,11 +328,15 @@ impl<W: World> Doubtful<'_, W> {
         Ok(StartError::Ended(Ended::Recover))
     }
 
-    /// Continues as the same member. The node sets its term above the terms of all voters. No
-    /// leader of an earlier term can then rely on a confirmation that this node has lost.
+    /// Prepares the storage so that this node can take part in Raft again under its existing raft
+    /// id. The node raises its Raft term above the terms of all voters. This node might have
+    /// acknowledged log entries and then lost them. The current leader might still believe that
+    /// this node stores the lost entries. The higher term forces that leader to step down.
     ///
-    /// * `state_time`: the state time of the copy. The log skips the downlink counter values that
-    ///   the cluster may have used since.
+    /// * `state_time`: the last timestamp in this node's replicated state. This timestamp is an
+    ///   estimate of when the data folder was copied. The cluster might have sent more downlinks
+    ///   after the data folder was copied. The state machine therefore advances the downlink frame
+    ///   counters, so that no value is used twice.
     async fn go_on(
         &self,
         boot: u64,
@@ -313,8 +345,9 @@ impl<W: World> Doubtful<'_, W> {
     ) -> Result<u64, StartError> {
         let copied = Op::PutMeta { key: Meta::Copied, value: encode(&state_time) };
         let mut batch = Batch::new().with(count_start(boot)).with(copied);
-        // An empty log means that the cluster is not founded yet, so this node has confirmed
-        // nothing.
+        // Save the highest term and log position, so that this node cannot help to elect a leader
+        // that lacks committed entries. If every member's log is empty, no entry can have been
+        // lost, so skip this step.
         if let Some(last) = floor.last {
             let leader_id = LeaderId { term: floor.term + 1, voted_for: self.identity.raft_id };
             let vote = VoteGiven { leader_id, committed: false };
@@ -334,8 +367,9 @@ fn answers_as<W: World>(link: &Link<W>, id: u64) -> bool {
     matches!(&*link.line().borrow_watched(), Line::Up { hello, .. } if hello.raft_id == Some(id))
 }
 
-/// Ends this node when another member reports that this node has lost confirmed data. At its next
-/// start, the node treats its storage like a copy.
+/// Stops this node if a peer reports that this node's storage lacks previously acknowledged data.
+/// At its next boot, the node treats its storage as possibly outdated, and checks with the other
+/// members before it takes part in Raft.
 pub(crate) async fn heed<W: World>(
     peers: Peers<W>,
     office: Arc<Office<W>>,
@@ -400,11 +434,12 @@ mod tests {
 
     #[test]
     fn the_longest_log_says_who_votes() {
-        // Since the copy was made, two new members have joined.
+        // Two new members joined after this node's data folder was copied.
         let own = knows((2, 50), &[3]);
         let others = [(1_009, knows((2, 70), &[3, 1_009, 1_020]))];
         assert_eq!(decided(&own, &others, true), Verdict::Wait([1_020].into()));
-        // The node has continued alone, and the other members have continued without the node.
+        // This node has kept running in isolation, while the other members have carried on without
+        // it.
         let alone = knows((9, 60), &[3]);
         assert_eq!(decided(&alone, &others, true), Verdict::Wait([1_020].into()));
         let others = [(1_009, knows((2, 70), &[3, 1_009]))];

@@ -1,10 +1,13 @@
-//! Examines the data folder when a node starts. This module finds out whether the storage file is a
-//! copy, and whether the key files belong to the storage.
+//! Examines the data folder when a node boots. This module detects whether the node's storage file
+//! has been replaced by a copy, such as a file-level backup. The module also verifies that the key
+//! files `node.key` and `data.key` have not changed since the previous boot.
 //!
-//! A member must keep its votes and all log entries that it has confirmed. A copy of its storage
-//! can lack the newest votes and entries. To recognise a copy, the node stores the identity of the
-//! storage file ([`Stamp`]) in the file itself. [`crate::doubt`] decides what the node does with a
-//! copy.
+//! A Raft member must never forget its votes or the log entries that it has acknowledged. A copy of
+//! the storage file lacks any votes and log entries that the member wrote after the copy was made.
+//! To detect that the storage file has been copied, the node records the file's inode and creation
+//! time ([`Stamp`]) inside the file. A node that boots from a copied storage file therefore cannot
+//! simply resume its role in Raft. The [`crate::doubt`] module decides how a node with a copied
+//! storage file can rejoin the cluster.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -24,19 +27,20 @@ use crate::reach::reach_of;
 use crate::recall::recall;
 use crate::storage::{Batch, Database, Meta, Op, Stamp, StorageError};
 
-/// The content of the data folder at the start of a node.
+/// The result of examining the data folder at boot.
 pub(crate) struct Found {
-    /// The cluster and the member to which the storage belongs; `None` for a new storage.
+    /// The cluster and the member that the storage belongs to, or `None` if the storage is new.
     pub(crate) identity: Option<Identity>,
-    /// Number of the node's starts, including the current start.
+    /// The boot counter: how many times the node has booted, including this time.
     pub(crate) boot: u64,
     pub(crate) reach: Reach,
-    /// Whether the node may have lost votes or log entries that it has confirmed.
+    /// Whether the node might have forgotten votes that it cast or log entries that it
+    /// acknowledged.
     pub(crate) is_doubtful: bool,
 }
 
-/// Reads the storage, and increases the stored number of this node's starts. The node stores its
-/// new number of starts before it sends anything.
+/// Reads the storage and increments the node's stored boot counter. The counter records how often
+/// the node has booted. Its new value is written to disk before the node sends any message.
 ///
 /// * Errors: the storage cannot be read or written.
 pub(crate) async fn examine(disk: &impl Disk) -> Result<Found, StorageError> {
@@ -54,44 +58,51 @@ pub(crate) async fn examine(disk: &impl Disk) -> Result<Found, StorageError> {
     Ok(Found { identity, boot, reach, is_doubtful })
 }
 
-/// Returns the operation that stores the number of this start.
+/// Returns the storage operation that saves the boot counter.
 pub(crate) fn count_start(boot: u64) -> Op {
     Op::PutMeta { key: Meta::Boot, value: Bytes::copy_from_slice(&boot.to_le_bytes()) }
 }
 
-/// Returns the operation that stores the identity of the storage file. Returns `None` if the file
-/// has no identity.
+/// Returns a write operation that records the inode and creation time of the storage file. Later
+/// boots use the record to detect whether the file has been copied. Returns `None` if the storage
+/// backend does not report an inode and a creation time.
 ///
-/// * Errors: the file cannot be examined.
+/// * Errors: the file's metadata cannot be read.
 pub(crate) fn claim(database: &Database) -> Result<Option<Op>, StorageError> {
     let stamp = database.stamp()?;
     Ok(stamp.map(|stamp| Op::PutMeta { key: Meta::File, value: encode(&stamp) }))
 }
 
-/// Returns the operation that marks the storage as outdated. The next start treats the storage like
-/// a copy.
+/// Returns a write operation that marks this node's storage file as an old copy. The node performs
+/// this write when a peer reports that the node has lost acknowledged data. A node that boots from
+/// a file marked as a copy does not take part in Raft right away. It first asks the other members
+/// for their last log positions.
 pub(crate) const fn disown() -> Op {
     Op::PutMeta { key: Meta::File, value: Bytes::new() }
 }
 
-/// Returns the term and index of the last log entry that a leader must have. Returns `None` if the
-/// node has never continued on a copied storage.
+/// Returns the log position (term and index) that a candidate must have reached to get this node's
+/// vote. A node that resumes from an old copy of its storage file might lack log entries. It
+/// therefore compares candidates with this saved position, not just with its own log. Returns
+/// `None` if no log position has been saved.
 ///
 /// * Errors: the storage cannot be read.
 pub(crate) fn floor_of(database: &Database) -> Result<Option<(u64, u64)>, StorageError> {
     database.meta(Meta::Floor)?.map(|bytes| decode("floor", &bytes)).transpose()
 }
 
-/// Returns the state time of the copied storage with which the node has continued; `None` if the
-/// storage was never copied.
+/// Returns the time at which the storage file was copied, as estimated from the last timestamp in
+/// its replicated state. Returns `None` unless this node has resumed from an old copy of its
+/// storage file.
 ///
 /// * Errors: the storage cannot be read.
 pub(crate) fn copied_at(database: &Database) -> Result<Option<WallTime>, StorageError> {
     database.meta(Meta::Copied)?.map(|bytes| decode("copied", &bytes)).transpose()
 }
 
-/// Returns whether the storage is in a different file than at the last start. A storage from an
-/// earlier version contains no file identity, and counts as the original.
+/// Returns whether the storage file has been replaced by a copy since the node's last boot. A copy
+/// is detected by comparing the file's inode with the inode recorded inside the file. If the file
+/// contains no inode record, as in older Tern versions, the function assumes that it is not a copy.
 fn is_copy(database: &Database) -> Result<bool, StorageError> {
     let Some(noted) = database.meta(Meta::File)? else { return Ok(false) };
     if sabotage::planted(Bug::CopyTrusted) {
@@ -104,23 +115,26 @@ fn is_copy(database: &Database) -> Result<bool, StorageError> {
     Ok(database.stamp()?.is_some_and(|now| now.is_other_than(&noted)))
 }
 
-/// Fingerprints of the keys that belong to a storage.
+/// Fingerprints of the node's identity key and data encryption key. The node saves the key
+/// fingerprints in its storage file, and compares them at boot to detect a replaced key file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 struct Keys {
     /// The public half of the node's identity key.
     #[n(0)]
     node: NodeKey,
-    /// The first half of the SHA-256 of the data key.
+    /// A hash of the data encryption key: the first 16 bytes of its SHA-256 digest. The node
+    /// encrypts the stored device keys with the data encryption key.
     #[n(1)]
     #[cbor(with = "minicbor::bytes")]
     data: [u8; 16],
 }
 
-/// Checks that the key files belong to the storage. The first start stores the fingerprints of the
-/// keys.
+/// Checks that the node's key files have not changed, by comparing them with the fingerprints in
+/// the storage file. At the first boot, this function stores the fingerprints of the keys for later
+/// checks.
 ///
 /// * `node`: the public half of the node's identity key.
-/// * Errors: [`FormError::ForeignDataKey`], [`FormError::ForeignNodeKey`], or those of the storage.
+/// * Errors: [`FormError::ForeignDataKey`], [`FormError::ForeignNodeKey`], or a storage error.
 pub(crate) async fn check_keys(
     disk: &impl Disk,
     node: NodeKey,
@@ -139,14 +153,16 @@ pub(crate) async fn check_keys(
             if noted.data != keys.data {
                 return Err(FormError::ForeignDataKey);
             }
-            // Other members identify this node by its key. The only voter of a cluster can change
-            // its key.
+            // The other members identify this node by its identity key, and would not recognise it
+            // under a new key. A changed identity key is therefore an error, unless the cluster has
+            // no other voters.
             if !recall(database)?.voters.iter().eq([&formed.identity.raft_id]) {
                 return Err(FormError::ForeignNodeKey);
             }
             tracing::warn!("node.key is another one than before: the node is alone and goes on");
         }
-        // The storage is new, or an earlier version has written it.
+        // No key fingerprints are stored, because the storage is new or was written by an older
+        // Tern version.
         None if !opens(&recall(database)?.state, &formed.data_key) => {
             return Err(FormError::ForeignDataKey);
         }
@@ -157,8 +173,8 @@ pub(crate) async fn check_keys(
     Ok(())
 }
 
-/// Returns whether the data key can decrypt the device keys in a state. The function tries only one
-/// device key.
+/// Returns whether `data_key` decrypts the device keys in the replicated state. All device keys are
+/// encrypted with the same key, so testing one device is enough.
 fn opens(state: &State, data_key: &[u8; 32]) -> bool {
     let sealed = |device: &Device| {
         let root = device.keys.as_ref().map(|keys| (aad_root(device.dev_eui), &keys.nwk_key));

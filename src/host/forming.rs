@@ -1,8 +1,9 @@
-//! Makes a node with an empty storage a member of a cluster. The node founds a cluster alone or
-//! with others, or it is admitted to an existing cluster.
+//! Turns a node with empty storage into a cluster member. The node either founds a new cluster, on
+//! its own or with other nodes, or joins an existing cluster.
 //!
-//! [`cluster::founding`] decides which messages the nodes exchange to found a cluster, and when the
-//! cluster exists. The module `gathering` exchanges these messages.
+//! [`cluster::founding`] implements the protocol by which several nodes agree to create a new
+//! cluster. The `gathering` submodule does the network I/O for that protocol: it connects to the
+//! other nodes and exchanges Paxos messages with them.
 
 mod gathering;
 
@@ -31,36 +32,40 @@ use crate::runtime::AsyncRuntime;
 use crate::storage::{Batch, Meta, Op};
 use crate::world::{Kept, World};
 
-/// How long this node waits until a member has answered its request for admission.
+/// How long this node waits for a member to respond to a request to join the cluster.
 pub(crate) const ADMISSION_MAX: Duration = Duration::from_secs(8);
-/// Pause before this node repeats its request for admission.
+/// Delay before this node retries its request to join the cluster.
 pub(crate) const ASK_AGAIN: Duration = Duration::from_millis(500);
 
-/// Why a cluster without a quorum admits no node.
+/// The message shown to the operator when the cluster has no quorum and therefore cannot admit this
+/// node.
 const NO_MAJORITY: &str = "the cluster that was found has no majority, and admits no node. If most \
                            of its nodes have lost their data, see `tern cluster recover`";
 
-/// How a node with an empty storage becomes a member of a cluster.
+/// The ways in which a node with empty storage can become a cluster member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Beginning {
-    /// The node founds a cluster alone.
+    /// The node founds a new single-node cluster.
     Alone,
-    /// The node founds a cluster together with the nodes at these addresses. If some of the seeds
-    /// have a cluster, the node is admitted to that cluster.
+    /// The node founds a cluster together with the nodes at these addresses. If one of the seed
+    /// nodes already belongs to a cluster, this node joins that cluster instead.
     Seeds(Vec<PeerAddress>),
-    /// The node asks the nodes at these addresses for admission, in this order, until one admits
-    /// it.
+    /// The node asks the nodes at these addresses for admission, in order, until one of them admits
+    /// it to a cluster.
     Join(Vec<PeerAddress>),
-    /// The node takes the addresses of other nodes from its [`Board`]. It joins their cluster, or
-    /// founds one with them.
+    /// The node uses automatic discovery to find other nodes. The discovery task publishes their
+    /// addresses in a shared [`Board`]. The node joins the cluster of the discovered nodes, or
+    /// founds a cluster with them if none exists yet.
     Discover {
-        /// Number of nodes that begin together, 1 to 9. A majority of them founds the cluster.
+        /// The expected number of nodes in the initial cluster, from 1 to 9. Founding the cluster
+        /// requires a majority of the expected nodes.
         expect: usize,
     },
 }
 
 impl Beginning {
-    /// Returns the nodes with which this node can found a cluster; `None` if there are none.
+    /// Returns the nodes that vote on creating a new cluster, or `None` if this node takes part in
+    /// no such vote.
     fn electorate(&self) -> Option<Electorate> {
         match self {
             Self::Alone | Self::Join(_) => None,
@@ -72,16 +77,18 @@ impl Beginning {
         }
     }
 
-    /// Returns the hash by which founders compare their settings; `None` if the node founds no
-    /// cluster with others.
+    /// Returns a hash of the settings for creating a cluster. Nodes compare their hashes to check
+    /// that their settings match. Returns `None` for `Alone` and `Join`, because in those modes the
+    /// node does not create a cluster together with other nodes.
     pub(crate) fn seeds_hash(&self) -> Option<[u8; 32]> {
         self.electorate().map(|electorate| electorate.hash())
     }
 }
 
-/// Reads the change of membership that this node has begun; `None` if there is none.
+/// Loads this node's pending membership change from disk, such as an unfinished attempt to join a
+/// cluster. Returns `None` if no change is in progress.
 ///
-/// * Errors: the stored change cannot be read.
+/// * Errors: the stored membership change cannot be read.
 pub(crate) fn intent_of<W: World>(world: &W) -> Result<Option<Intent>, FormError> {
     Ok(world.kept(Kept::Intent)?.and_then(|bytes| Intent::decode(&bytes)))
 }
@@ -92,7 +99,8 @@ pub(crate) struct Heard {
     pub(crate) message: Message,
 }
 
-/// The identity with which a new member starts, and the key that encrypts all keys in its storage.
+/// A node's identity as a cluster member, together with its data encryption key. The data key
+/// encrypts the secrets in the node's storage.
 pub(crate) struct Formed {
     pub(crate) identity: Identity,
     pub(crate) data_key: Zeroizing<[u8; 32]>,
@@ -104,30 +112,33 @@ pub enum FormError {
     /// Reading or writing the storage failed.
     #[error(transparent)]
     Storage(#[from] crate::storage::StorageError),
-    /// A small file beside the node's storage could not be read or written.
+    /// One of the small files next to the node's storage file could not be read or written.
     #[error("cannot read or write what this node keeps beside its storage: {0}")]
     Kept(#[from] std::io::Error),
-    /// The wrong length of the stored identity key, in bytes.
+    /// The stored identity key has the wrong length. The number is the length of the stored key, in
+    /// bytes.
     #[error(
         "the key of this node (node.key) has {0} bytes and needs 32: copy the key from where this \
          data folder came"
     )]
     NodeKey(usize),
-    /// The key that encrypts the keys in the storage is missing or has the wrong length.
+    /// The data encryption key is missing or has the wrong length. The node needs this key to
+    /// decrypt the secrets in its storage.
     #[error(
         "the data key is missing, but the storage holds keys that are sealed with it: copy \
          the key from where this data folder came"
     )]
     DataKey,
-    /// The data key belongs to another storage.
+    /// The key in `data.key` is not the key that encrypted the secrets in this storage file.
     #[error(
         "data.key does not open the keys in this storage: it belongs to another data folder. Put \
          back the data.key that lay beside this tern.redb. If it is lost, move the whole data \
          folder away, keep cluster.cookie, and let the node join its cluster as a new one"
     )]
     ForeignDataKey,
-    /// The identity key belongs to another storage, or the node has replaced a missing identity
-    /// key.
+    /// The identity key in `node.key` does not match this storage file. The mismatch occurs if
+    /// `node.key` comes from another node, or if `node.key` was missing and the node generated a
+    /// new key.
     #[error(
         "node.key is not the key of the node that this storage belongs to: put back the node.key \
          that lay beside this tern.redb. If it is lost, move the whole data folder away, keep \
@@ -143,22 +154,23 @@ pub(crate) struct Forming<W: World> {
     pub(crate) world: W,
     pub(crate) disk: W::Disk,
     pub(crate) peers: Peers<W>,
-    /// Name of this node, in the form `tern@host`.
+    /// This node's name, in the form `tern@host`.
     pub(crate) name: String,
     /// Address at which other nodes reach this node.
     pub(crate) address: PeerAddress,
-    /// The addresses that discovery finds, and the place for this node's reports about them.
+    /// State shared with the discovery task. The discovery task adds the peer addresses that it
+    /// finds. This node records in the shared state whether it could connect to each address.
     pub(crate) board: Board,
     /// Id of the cluster that the node must join. `None` if the node is allowed to join any
     /// cluster.
     pub(crate) wanted: Option<Id>,
-    /// The admission that a cluster has already granted to this node, if there is one.
+    /// The cluster's response to this node's join request, if the node has already been admitted.
     pub(crate) granted: Option<Box<Admission>>,
     pub(crate) heard: Inbox<W::Runtime, Heard>,
 }
 
 impl<W: World> Forming<W> {
-    /// Makes the node a member of a cluster, if it does not belong to a cluster yet.
+    /// Makes the node a cluster member, unless the node already belongs to a cluster.
     pub(crate) async fn form(&mut self, beginning: &Beginning) -> Result<Formed, FormError> {
         if let Some(identity) = Identity::read(self.disk.database())? {
             let data_key = self.kept_key()?.ok_or(FormError::DataKey)?;
@@ -202,8 +214,10 @@ impl<W: World> Forming<W> {
         Ok(Some(Zeroizing::new(key)))
     }
 
-    /// Stores the data key before the identity, because a member without the data key could not
-    /// decrypt any key in its storage.
+    /// Saves the data encryption key first, and then the node's cluster id and raft id. A node
+    /// considers itself a member as soon as its cluster id and raft id are on disk. If the node
+    /// crashed after saving the ids but before saving the key, it would restart as a member that
+    /// cannot decrypt its storage.
     async fn begin(
         &self,
         identity: Identity,
@@ -214,24 +228,27 @@ impl<W: World> Forming<W> {
         Ok(Formed { identity, data_key })
     }
 
-    /// Whether the addresses of other nodes can change while this node looks for its cluster.
+    /// Returns whether the list of peer addresses can change while this node is looking for its
+    /// cluster.
     fn discovers(&self) -> bool {
         self.peers.hello().posture.is_some()
     }
 
-    /// Returns the addresses that discovery gives, and those of the nodes that have found this one.
+    /// Returns the addresses found by discovery, plus the addresses of the nodes that have
+    /// connected to this node.
     fn candidates(&self) -> Vec<String> {
         [self.board.addresses(), self.peers.visitors()].concat()
     }
 
-    /// Tells the operator why this node is not admitted.
+    /// Tells the operator why the cluster has not admitted this node.
     fn explain(&self, why: &str) {
         if self.board.advise(Subject::Waiting, Some(why.to_owned())) {
             tracing::warn!(reason = why, "not admitted");
         }
     }
 
-    /// Shows the state of these links to the operator.
+    /// Records the state of each outgoing connection, so that the operator can see how discovery is
+    /// going.
     fn report(&self, calls: &Calls<W>) {
         let attempts = attempts(&self.peers.hello(), &self.board.addresses(), &calls.lines());
         self.board.report(attempts);
@@ -257,8 +274,10 @@ impl<W: World> Forming<W> {
         self.begin(identity, data_key).await
     }
 
-    /// Asks the nodes at the addresses `targets` for admission, one after the other, until one of
-    /// them admits this node. If any cluster will do, also asks the members that discovery finds.
+    /// Sends an admission request to each address in `targets` in turn, until a cluster admits this
+    /// node. With discovery enabled, the node also sends its join request to any cluster member
+    /// that it discovers. If `wanted` names a specific cluster, the node asks only the addresses in
+    /// `targets`.
     async fn admitted(&self, targets: Vec<String>) -> Result<Formed, FormError> {
         let discovers = self.discovers() && self.wanted.is_none();
         let whom = if discovers { Whom::Guessed } else { Whom::Anybody };
@@ -282,9 +301,11 @@ impl<W: World> Forming<W> {
                 }
                 match link.ask(&Ask::Admit { request, cluster: self.wanted }, ADMISSION_MAX).await {
                     Ok(Answer::Admitted(admission)) => found = Some(*admission),
-                    // Use the same request id when the request for admission is repeated. The
-                    // request might still reach the log through a member that did not answer. An
-                    // admission under a second request id would replace the first admission.
+                    // Keep the same request id when asking to join again. An earlier join request
+                    // that timed out might still be committed later. A retry under a new id would
+                    // look like a separate request. The cluster would then assign this node a raft
+                    // id for each of the two requests, and the second raft id would replace the
+                    // first.
                     Ok(Answer::No(Denial::Because(why))) => {
                         self.peers.note(format!("not admitted: {why}"), |count| {
                             tracing::warn!(reason = %why, count, "not admitted here");
@@ -295,8 +316,9 @@ impl<W: World> Forming<W> {
                         self.peers.note(format!("refused: {why}"), |count| {
                             tracing::warn!(reason = %why, count, "not admitted");
                         });
-                        // The log gives the same answer whenever it receives the same request id.
-                        // After a refusal, the node therefore needs a new request id.
+                        // The state machine always returns the same reply for a given request id.
+                        // Retrying a rejected request under the same id would fail again, so
+                        // generate a new id.
                         request = self.draw_request().await?;
                     }
                     Ok(Answer::No(Denial::NoQuorum)) if discovers => self.explain(NO_MAJORITY),
@@ -308,7 +330,8 @@ impl<W: World> Forming<W> {
                 None => W::Runtime::sleep(ASK_AGAIN).await,
             }
             if discovers {
-                // Only a new connection tells whether a node has become a member meanwhile.
+                // A peer might have joined a cluster since this node connected to it. Peers send
+                // their cluster id only in the handshake, so reconnect to get the current id.
                 calls.retain(
                     |_, line| !matches!(line, Line::Up { hello, .. } if !is_open_cluster(hello)),
                 );
@@ -318,7 +341,9 @@ impl<W: World> Forming<W> {
         self.begin_as(admission).await
     }
 
-    /// Stores the admission, and returns the node's new identity with the data key.
+    /// Saves the raft id, the member list and the key that the cluster sent when it admitted this
+    /// node. Returns the node's identity as a member, and the key that encrypts the secrets in its
+    /// storage.
     async fn begin_as(&self, admission: Admission) -> Result<Formed, FormError> {
         let Admission { cluster, raft_id, data_key, members } = admission;
         let identity = Identity {
@@ -356,8 +381,8 @@ impl<W: World> Forming<W> {
         self.begin(identity, data_key).await
     }
 
-    /// Encrypts the data key of the new cluster with a key derived from the cookie. Only the nodes
-    /// of this cluster know the cookie.
+    /// Encrypts the new cluster's data key with a key derived from the cluster cookie. The cookie
+    /// is a shared secret that only the nodes of this cluster know.
     fn seal(&self, cluster: Id, data_key: &[u8; 32]) -> Vec<u8> {
         let seed = self.world.seed();
         let mut nonce = [0; 24];
@@ -386,10 +411,11 @@ impl<W: World> Forming<W> {
     }
 }
 
-/// Draws a random id for this node's request for admission, and stores the id before the request is
-/// sent. After a restart, the node must reuse the stored request id. A member that received the
-/// request before the restart might add the request to the log later. With two request ids, the
-/// later admission would replace the earlier admission.
+/// Generates a random id for this node's request to join a cluster, and saves the id before the
+/// request is sent. After a restart, the node must reuse the stored request id. A join request that
+/// the node sent before the restart might still be committed later. A retry under a new id would
+/// look like a separate request. The cluster would then assign this node a raft id for each of the
+/// two requests, and the second raft id would replace the first.
 pub(crate) async fn draw_request<W: World>(
     world: &W,
     disk: &W::Disk,
@@ -402,7 +428,8 @@ pub(crate) async fn draw_request<W: World>(
     Ok(request)
 }
 
-/// Returns the raft ids, keys, names and addresses of the founders.
+/// Returns the contact details of each initial member of the cluster: its raft id, key, name and
+/// address.
 pub(crate) fn contacts_of(genesis: &Genesis) -> Vec<Contact> {
     let voters = genesis.voters.iter();
     voters

@@ -1,4 +1,4 @@
-//! Freezes the state of a running node, so that a backup can be written while the node continues.
+//! Copies a running node's state, so that a backup can be written while the node keeps running.
 
 use store::State;
 use zeroize::Zeroizing;
@@ -6,24 +6,24 @@ use zeroize::Zeroizing;
 use crate::handle::Handle;
 use crate::world::World;
 
-/// The state of a node at one position of the log.
+/// A copy of a node's state at one position in the Raft log, taken for a backup.
 pub struct Frozen<W: World> {
-    /// A cheap copy of the replicated state.
+    /// A clone of the replicated state. Cloning the state is cheap.
     pub state: State,
-    /// The disk that contains the event rows.
+    /// The node's storage. The event log is read from this storage when the backup is written.
     pub disk: W::Disk,
     /// The key that encrypts the device keys in the state.
     pub data_key: Zeroizing<[u8; 32]>,
-    /// Whether the cluster had a majority. Without a majority, other nodes may know later log
-    /// entries.
+    /// Whether this node could reach a quorum when it took this snapshot of the replicated state. A
+    /// snapshot taken without a quorum might lack entries that other nodes have committed.
     pub has_quorum: bool,
 }
 
 impl<W: World> Handle<W> {
-    /// Freezes the node's state. If the cluster has a majority, the state includes all log entries
-    /// that were committed before the call.
+    /// Copies the node's replicated state for a backup. If this node can reach a quorum, the copy
+    /// includes all log entries that were committed before the call.
     ///
-    /// * Returns `None` if the node has ended or does not know its cluster yet.
+    /// * Returns `None` if the node has stopped or does not know its cluster yet.
     pub async fn freeze(&self) -> Option<Frozen<W>> {
         let is_alone = self.consensus.is_alone();
         let has_quorum = is_alone || self.office.read_barrier(&self.peers).await;

@@ -1,4 +1,5 @@
-//! Metrics of the log, the disk and the node's loop, which [`node::Node`] itself cannot measure.
+//! Metrics for the Raft log, the disk and the node's main loop. The I/O layer collects these
+//! metrics, because [`node::Node`] performs no I/O and cannot measure them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,21 +10,20 @@ use cluster::clocks::seconds;
 use node::api::wire::{Metric, MetricKind};
 use node::metrics::{Histogram, gauge, gauge_by, number};
 
-/// Upper limits of the histogram buckets for the time that the log needs to decide a proposal, in
-/// milliseconds.
+/// Upper bounds of the histogram buckets for the commit latency of proposals, in milliseconds.
 ///
 /// Before a proposal is committed, a majority of the members must write it to disk with an fsync.
 /// An fsync takes about 1 ms on a good SSD, and 10 ms or more on a hard disk or an SD card. The
-/// node abandons a proposal after 5 s, so no decision takes much longer than that.
+/// node abandons a proposal after 5 s, so no measured commit latency is much longer than that.
 const PROPOSAL_MS: [u64; 8] = [1, 3, 10, 30, 100, 300, 1_000, 3_000];
 
-/// Number and duration of this node's proposals to the log. Other tasks read these statistics for
-/// the metrics while the proposer updates them.
+/// Statistics on the count and duration of this node's Raft proposals. The proposer updates these
+/// statistics, while other tasks read them concurrently to report metrics.
 #[derive(Debug)]
 pub(crate) struct Proposals {
-    /// Number of proposals that the log has not decided yet.
+    /// Number of proposals that the cluster has not committed yet.
     waiting: AtomicUsize,
-    /// Histogram of the time from a proposal to its decision.
+    /// Histogram of the time from submitting a proposal to applying it.
     times: Histogram,
 }
 
@@ -34,43 +34,46 @@ impl Default for Proposals {
 }
 
 impl Proposals {
-    /// Records how many proposals wait for a decision.
+    /// Records how many proposals are waiting to be committed.
     pub(crate) fn set_waiting(&self, waiting: usize) {
         self.waiting.store(waiting, Ordering::Relaxed);
     }
 
-    /// Records that the log has decided a proposal.
+    /// Records that the cluster has committed a proposal.
     ///
-    /// * `after`: time from the proposal until this node has applied the decision.
+    /// * `after`: the time from submitting the proposal until this node applied the committed
+    ///   entry.
     pub(crate) fn decided(&self, after: Duration) {
         self.times.observe(after);
     }
 }
 
-/// The measured values of a node at one moment, for the metrics. The default values are those of a
-/// newly started node.
+/// A snapshot of a node's measurements, from which the metrics are built. The default value
+/// describes a node that has just booted.
 #[derive(Debug, Default)]
 pub struct Figures {
-    /// Share of time in which the node's loop was busy during the last few seconds, in percent.
+    /// The percentage of the last few seconds during which the node's main loop was busy.
     pub(crate) load: u32,
     /// Free disk space for new data, in bytes. `None` if the free disk space is unknown.
     pub(crate) free_bytes: Option<u64>,
-    /// Whether each member's disk is full. The map's keys are the names of the members.
+    /// Whether each member's disk is full, keyed by member name.
     pub(crate) full: BTreeMap<String, bool>,
-    /// Number of messages from other nodes that the node's loop has not handled yet.
+    /// Number of messages from other nodes that this node's main loop has not handled yet.
     pub(crate) messages: usize,
-    /// Number of log entries that each member lacks. The map's keys are raft ids. The map is empty
-    /// if this node is not the leader.
+    /// Each member's replication lag in log entries, keyed by raft id. The map is empty if this
+    /// node is not the leader.
     pub(crate) lags: BTreeMap<u64, u64>,
-    /// Time by which the wall clock of each other member is ahead of this node's clock, in
-    /// microseconds. The map's keys are raft ids. `None`: the time is unknown.
+    /// The clock offset of every peer in microseconds, keyed by raft id. An offset is positive if
+    /// the peer's wall clock is ahead of this node's clock. A value of `None` means that the
+    /// member's clock offset is unknown.
     pub(crate) clocks: BTreeMap<u64, Option<i64>>,
-    /// Number and duration of this node's proposals to the log since its start.
+    /// Statistics on the count and duration of this node's Raft proposals since the node booted.
     pub(crate) proposals: Arc<Proposals>,
 }
 
 impl Figures {
-    /// Returns this node's metrics in the same form as [`node::Node`] does.
+    /// Converts the measurements to `Metric` values, the type that [`node::Node`] also uses for its
+    /// own metrics.
     pub fn metrics(&self) -> Vec<Metric> {
         let lags = self.lags.iter().map(|(member, lag)| (member.to_string(), number(*lag)));
         let known = self.clocks.iter().filter_map(|(member, ahead)| Some((member, (*ahead)?)));

@@ -1,5 +1,5 @@
-//! The settings of a node, the errors at its start, and the handle through which other code calls a
-//! running node.
+//! A node's settings, its startup errors, and the handle that other code uses to call a running
+//! node.
 
 use std::io;
 use std::net::SocketAddr;
@@ -30,9 +30,9 @@ use crate::runtime::{AsyncRuntime, WatchReceiver, WatchRx, once};
 use crate::storage::StorageError;
 use crate::world::World;
 
-/// How long a stopping leader waits for another node to become the leader.
+/// How long a leader that is shutting down waits for another node to take over.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
-/// Time limit for the drain of a node. The drain of a working node takes at most 23 s.
+/// Timeout for draining a node before it shuts down. Draining a healthy node takes at most 23 s.
 const DRAIN_MAX: Duration = Duration::from_secs(25);
 
 /// The settings of a node.
@@ -41,13 +41,13 @@ pub struct Settings {
     pub gateways: Vec<SocketAddr>,
     /// TCP addresses on which the node accepts MQTT clients.
     pub mqtt: Vec<SocketAddr>,
-    /// Maximum number of MQTT connections at a time. The node immediately closes any MQTT
-    /// connection above this limit.
+    /// Maximum number of concurrent MQTT connections. When the connection limit has been reached,
+    /// the node closes new MQTT connections immediately.
     pub connections_max: usize,
     /// How the node finds and reaches other nodes.
     pub peers: PeerSettings,
-    /// Creates the settings of [`node::Node`], as soon as the node knows its cluster and its raft
-    /// id.
+    /// Builds the settings of [`node::Node`]. The closure is called as soon as the node knows its
+    /// cluster and its raft id.
     pub node: Box<dyn FnOnce(&Membership) -> node::Config + Send>,
     /// Settings of the replicated log.
     pub raft: crate::raft::Settings,
@@ -56,42 +56,44 @@ pub struct Settings {
 /// How a node finds and reaches other nodes.
 #[derive(Clone, Debug)]
 pub struct PeerSettings {
-    /// Addresses on which the node can listen for connections from other nodes, in order of
-    /// preference. The node listens on the first listed address whose port is free.
+    /// Candidate addresses to listen on for connections from other nodes, in order of preference.
+    /// The node listens on the first listed address whose port is free.
     pub listen: Vec<SocketAddr>,
     /// Name of this node, in the form `tern@host`.
     pub name: String,
-    /// Address at which other nodes reach this node. Port 0 in the address stands for the port on
-    /// which the node actually listens.
+    /// Address at which other nodes reach this node. If the address has port 0, the node
+    /// substitutes the port that it actually listens on.
     pub address: String,
-    /// The key that is derived from the cluster's cookie.
+    /// The handshake key, which is derived from the cluster cookie.
     pub cookie: CookieKey,
-    /// How the node becomes a member of a cluster if its storage is empty.
+    /// Determines how the node creates or joins a cluster if its storage is empty.
     pub beginning: Beginning,
-    /// The addresses that discovery finds. The node adds the addresses of `beginning` itself.
+    /// The shared state that contains the peer addresses found by discovery. At startup, the node
+    /// adds its statically configured peer addresses to the discovered addresses.
     pub board: Board,
-    /// Default region for device profiles that are created on this node without a region. The text
-    /// is empty if there is no default region.
+    /// Default region for device profiles that are created on this node without a region. An empty
+    /// string means that there is no default region.
     pub region: String,
 }
 
 /// Identifies a node as a member of a cluster.
 #[derive(Clone, Debug)]
 pub struct Membership {
-    /// Raft id of the node in its cluster.
+    /// The node's raft id in its cluster.
     pub raft_id: u64,
-    /// Id of the cluster that the node founds, alone or with others. `None` if the node was
-    /// admitted to an existing cluster.
+    /// The cluster id, if this node helped to create the cluster. `None` if this node joined an
+    /// existing cluster.
     pub founds: Option<Id>,
     /// All founders of the cluster, this node included.
     pub founders: Vec<(NodeId, Nameplate)>,
-    /// The node's key and name, and the address at which other nodes reach it.
+    /// The node's identity key, its name, and the address at which other nodes reach it.
     pub plate: Nameplate,
-    /// The key that encrypts the keys in the storage; all members have the same one.
+    /// The data encryption key, shared by all members. It encrypts the secrets in the node's
+    /// storage.
     pub data_key: Zeroizing<[u8; 32]>,
 }
 
-/// The reason why a node does not start.
+/// The reason why a node failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A socket could not be bound to its address.
@@ -104,15 +106,16 @@ pub enum StartError {
         /// The I/O error that occurred when the socket was bound.
         source: io::Error,
     },
-    /// No port is free on which the node could listen for other nodes.
+    /// The node cannot listen for peer connections, because every port in the allowed range is in
+    /// use.
     #[error("port range exhausted: none of the ports {first} to {last} is free for peer links")]
     PortRange {
-        /// The lowest port that the node has tried.
+        /// The lowest port that the node tried to listen on.
         first: u16,
-        /// The highest port that the node has tried.
+        /// The highest port that the node tried to listen on.
         last: u16,
     },
-    /// The address at which other nodes should reach this node cannot be used.
+    /// The address that this node is configured to advertise to other nodes is unusable.
     #[error("{text}: {why}")]
     Address {
         /// The unusable address, as written in the settings.
@@ -129,7 +132,7 @@ pub enum StartError {
     /// The replicated log could not be opened.
     #[error(transparent)]
     Log(#[from] ConsensusError),
-    /// The node has ended during its start, for this reason.
+    /// The node stopped during startup, for the given reason.
     #[error("the node has ended before it ran: {0:?}")]
     Ended(Ended),
 }
@@ -166,18 +169,21 @@ impl<W: World> Clone for Handle<W> {
 /// The addresses on which a node listens, with the actual port numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Addresses {
-    /// UDP addresses for gateways.
+    /// UDP addresses on which the node listens for gateways.
     pub gateways: Vec<SocketAddr>,
-    /// TCP addresses for MQTT clients.
+    /// TCP addresses on which the node listens for MQTT clients.
     pub mqtt: Vec<SocketAddr>,
-    /// TCP address for other nodes.
+    /// TCP address on which the node listens for its peers.
     pub peers: Option<SocketAddr>,
 }
 
-/// Tells the node's loop that the caller of an API call has stopped waiting for the answer.
+/// A drop guard for an API call. If the caller stops waiting for the response, the guard notifies
+/// the node's main loop.
 struct Dropped<W: World> {
     call: CallId,
-    /// If the caller drops this value, the loop skips the API call.
+    /// The reference count of this `Arc` shows whether the caller is still waiting for the
+    /// response. The node's main loop holds a weak reference, and skips the API call if this `Arc`
+    /// has been dropped.
     caller: Option<Arc<()>>,
     local: Mailbox<W::Runtime, Local<W::Runtime>>,
 }
@@ -190,7 +196,7 @@ impl<W: World> Drop for Dropped<W> {
 }
 
 impl<W: World> Handle<W> {
-    /// Returns the current figures of this node for the metrics.
+    /// Returns this node's current measurements, from which the metrics are built.
     pub(crate) fn figures(&self) -> Figures {
         Figures {
             load: self.load.percent(self.world.now().instant),
@@ -203,11 +209,12 @@ impl<W: World> Handle<W> {
         }
     }
 
-    /// Calls an operation of the API and waits for its answer. If the future is dropped, the call
-    /// is abandoned. The log can still accept the command of an abandoned call.
+    /// Calls an API operation and waits for the response. Dropping the returned future cancels the
+    /// API call. The cluster might commit the operation even after the caller has dropped the
+    /// future.
     pub async fn call(&self, credentials: Credentials, operation: Operation) -> CallReply {
-        // Wait until this node has applied all log entries that were committed before the call. A
-        // caller sees all earlier decisions, no matter which node it asks.
+        // Wait until this node has applied all log entries that were committed before the call.
+        // This way a caller sees every previously committed change, whichever node it queries.
         let of_cluster = !operation.is_of_this_node() && !self.consensus.is_alone();
         let is_bound = of_cluster && !sabotage::planted(Bug::ReadWithoutBarrier);
         if is_bound && !self.office.read_barrier(&self.peers).await {
@@ -218,7 +225,7 @@ impl<W: World> Handle<W> {
         let to = Caller { answer, caller: Arc::downgrade(&caller) };
         let call = self.callers.ask(credentials, operation, to);
         let _dropped = Dropped::<W> { call, caller: Some(caller), local: self.local.clone() };
-        // If the node stops without an answer, the log might still contain the operation.
+        // If the node stops before it responds, the operation might have been committed anyway.
         let answer = reply.await.unwrap_or(Err(ApiError::UnknownOutcome));
         match answer {
             Ok(Outcome::Health(health)) => {
@@ -238,7 +245,7 @@ impl<W: World> Handle<W> {
         }
     }
 
-    /// Whether a user with this id exists in the cluster.
+    /// Returns whether a user with this id exists in the cluster.
     pub async fn knows_user(&self, id: Id) -> bool {
         self.office.look(move |state| state.user(id).is_some()).await.unwrap_or(false)
     }
@@ -248,7 +255,7 @@ impl<W: World> Handle<W> {
         &self.addresses
     }
 
-    /// Waits until the node has ended by itself, and returns the reason.
+    /// Waits until the node stops without being asked to, and returns the reason.
     pub async fn ended(&self) -> Ended {
         let mut fatal = self.fatal.clone();
         let first = fatal.wait_until(Option::is_some).await;
@@ -256,7 +263,8 @@ impl<W: World> Handle<W> {
         first.ok().flatten().unwrap_or_else(gone)
     }
 
-    /// Waits until the node has ended by itself, and returns the reason as text for operators.
+    /// Waits until the node stops without being asked to, and returns the reason as a message for
+    /// the operator.
     pub async fn failed(&self) -> String {
         match self.ended().await {
             Ended::Failed(text) => text,
@@ -267,17 +275,17 @@ impl<W: World> Handle<W> {
         }
     }
 
-    /// Whether this node is the current leader.
+    /// Returns whether this node is the current leader.
     pub fn leads(&self) -> bool {
         let status = self.consensus.status();
         status.leader == Some(status.id)
     }
 
-    /// Prepares the node for its stop, and waits until the node has finished everything that it has
-    /// acknowledged. Meanwhile, gateways and MQTT clients switch to other nodes, if there are any.
-    /// After the drain, the node accepts nothing new and must be stopped.
+    /// Prepares the node for shutdown, and waits until the node has finished processing everything
+    /// that it has acknowledged. While the node drains, its gateways and MQTT clients switch to
+    /// other nodes, if there are any. A drained node accepts no new work and must be stopped.
     ///
-    /// Returns immediately if the node has already ended.
+    /// Returns immediately if the node has already stopped.
     pub async fn drain(&self) {
         if self.fatal.borrow_watched().is_some() {
             return;
@@ -289,8 +297,7 @@ impl<W: World> Handle<W> {
     }
 
     /// Drains the node, and then stops it. If the node is the leader, it first transfers the
-    /// leadership to another node. Before the node stops, it also finishes the writes that it has
-    /// begun.
+    /// leadership to another node. The node also completes its pending writes before it stops.
     pub async fn stop(&self) {
         self.drain().await;
         self.hand_over().await;
@@ -300,7 +307,7 @@ impl<W: World> Handle<W> {
     }
 
     /// If this node is the leader, transfers the leadership to the voter with the longest log.
-    /// Waits at most [`HAND_OVER_MAX`] until another node is the leader.
+    /// Waits up to [`HAND_OVER_MAX`] for another node to become the leader.
     async fn hand_over(&self) {
         let Some(heir) = self.consensus.heir().filter(|_| self.leads()) else { return };
         self.consensus.hand_over(heir).await;

@@ -1,9 +1,9 @@
-//! Describes to which cluster and member a storage belongs, and which change of membership the node
-//! has begun.
+//! Persists the node's cluster id and raft id. This module also persists any unfinished membership
+//! change, such as joining or leaving a cluster.
 //!
-//! A node stores its identity in the same file as its log. A node that has lost its log has also
-//! lost its raft id, because both are in one file. A node without its log joins under a new raft
-//! id, even if it still has its identity key. Under the old raft id, Raft would wrongly assume that
+//! A node stores its raft id in the same file as its Raft log, so a node that loses its log also
+//! loses its raft id. A node that has lost its Raft log rejoins under a new raft id, even if it
+//! still has its identity key. If the node reused its old raft id, Raft would wrongly assume that
 //! the node still has the lost log entries.
 
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ use crate::storage::{Batch, Database, Meta, Op, StorageError};
 /// Version of the encodings of [`Identity`] and [`Intent`].
 const VERSION: u8 = 1;
 
-/// Identifies the cluster and the member to which a storage belongs.
+/// Identifies the cluster and the member that a storage file belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Identity {
     /// Id of the cluster.
@@ -29,15 +29,17 @@ pub(crate) struct Identity {
     /// Raft id of this node in the cluster.
     #[n(1)]
     pub(crate) raft_id: u64,
-    /// Raft ids of the first voters of a new cluster. The set is empty if the node was admitted to
-    /// an existing cluster.
+    /// The raft ids of the cluster's initial voters, if this node is one of the founders. The set
+    /// is empty if this node joined an existing cluster.
     #[n(2)]
     pub(crate) founders: BTreeSet<u64>,
-    /// Members that the node contacts until its own replicated state lists the members.
+    /// The initial list of peers to contact. The node uses the initial peer list until it has
+    /// received the member list through Raft.
     #[n(3)]
     pub(crate) contacts: Vec<Contact>,
-    /// The encoded genesis, which is the agreement of the founders about their cluster. `None` if
-    /// the node founded its cluster alone or was admitted to an existing cluster.
+    /// The encoded record of how the cluster was created (the founding record). The founding record
+    /// contains the cluster id and the list of initial voters. The field is set only if this node
+    /// created the cluster together with other nodes.
     #[n(4)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) genesis: Option<Vec<u8>>,
@@ -50,60 +52,66 @@ impl Identity {
         found.map(|bytes| decode("identity", &bytes)).transpose()
     }
 
-    /// Writes the node's identity, and returns when the identity is durable.
+    /// Saves the node's identity and waits until the write is durable.
     pub(crate) async fn write(&self, disk: &impl Disk) -> Result<(), StorageError> {
         disk.commit(Batch::new().with(self.note())).await
     }
 
-    /// Returns the operation that stores this identity.
+    /// Returns a write operation that saves this `Identity` to the storage.
     pub(crate) fn note(&self) -> Op {
         Op::PutMeta { key: Meta::Identity, value: encode(self) }
     }
 }
 
-/// An unfinished change of membership, which the node continues after a restart.
+/// An unfinished membership change. The node saves this value to disk, so that it can finish
+/// joining or leaving after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Intent {
-    /// The node joins the cluster of the node at the address `target`.
+    /// The node is joining the cluster that the node at address `target` belongs to.
     #[n(0)]
     Join {
         /// Address of the node to ask for admission.
         #[n(0)]
         target: String,
-        /// Id of the node's old cluster, whose data is moved to another folder before the join.
+        /// The id of the node's previous cluster. Before joining, the node moves the data of its
+        /// previous cluster to another folder.
         #[n(1)]
         from: Option<Id>,
-        /// Id of the cluster to which the node at `target` belonged when it was asked. The node at
-        /// `target` can move to another cluster after its answer.
+        /// The id of the cluster to join, as reported by the node at address `target`. The
+        /// contacted node might move to another cluster before this node has been admitted. Storing
+        /// the cluster id ensures that this node joins only the cluster that it originally meant to
+        /// join.
         #[n(2)]
         to: Option<Id>,
-        /// The admission, if the cluster has already admitted this node as a new member. The
-        /// cluster does so if the node restarts on a copied or outdated storage.
+        /// The `Admission` response, or `None` if the cluster has not admitted this node yet. This
+        /// field is set when a node with a copied or outdated storage file has been readmitted
+        /// under a new raft id.
         #[n(3)]
         granted: Option<Box<Admission>>,
     },
-    /// The node leaves its cluster.
+    /// The node is leaving its cluster.
     #[n(1)]
     Leave {
-        /// Id of the cluster that the node leaves.
+        /// The id of the cluster that the node is leaving.
         #[n(0)]
         from: Id,
     },
-    /// The node stays alone and does not look for other nodes, until an operator gives a new
-    /// command.
+    /// The node runs without peers and does not look for other nodes, until the operator issues a
+    /// new command.
     #[n(2)]
     Alone,
-    /// The node serves as a cluster of one member, because its operator has decided so.
+    /// The node has left its cluster, and the operator has confirmed that it should operate as a
+    /// single-node cluster.
     #[n(3)]
     Standalone,
-    /// The node gives up its cluster, because the cluster has lost its majority. The node then
-    /// continues with its data as a new cluster.
+    /// The node is abandoning its cluster, because the cluster has lost its quorum. The node then
+    /// forms a new cluster from its own data.
     #[n(4)]
     Recover {
-        /// The cluster that the node gives up.
+        /// The id of the cluster that the node is abandoning.
         #[n(0)]
         from: Id,
-        /// Whether all devices must activate again.
+        /// Whether to end all device sessions, so that every device must activate again.
         #[n(1)]
         end_sessions: bool,
     },
@@ -114,15 +122,15 @@ impl Intent {
         encode(self)
     }
 
-    /// * Decodes a stored change of membership. Returns `None` if this version does not know the
-    ///   kind of change.
+    /// Decodes a stored change of membership. Returns `None` if this version of Tern does not
+    /// recognise the kind of change.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         decode("intent", bytes).ok()
     }
 
-    /// Whether the node must move its old storage to another folder before it can join another
-    /// cluster. A leaving node keeps its storage until the other members have removed it, because
-    /// it is still a member.
+    /// Returns whether the node must move its old storage to another folder before it can join
+    /// another cluster. A node that is leaving its cluster still needs its storage, because it
+    /// remains a member until the cluster has removed it.
     pub(crate) fn sets_aside(&self, identity: Option<&Identity>) -> bool {
         match self {
             Self::Join { from, granted, .. } => identity.is_some_and(|identity| {
@@ -133,8 +141,8 @@ impl Intent {
         }
     }
 
-    /// Returns what the member `identity` must still do to complete the change; `None` if the
-    /// change is complete.
+    /// Returns the `Intent` to keep on disk after a boot. `identity` holds the cluster id and raft
+    /// id that the node now has. Returns `None` if the membership change is complete.
     pub(crate) fn then(self, identity: &Identity) -> Option<Self> {
         match self {
             Self::Join { .. } | Self::Recover { .. } => None,
@@ -154,7 +162,7 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Bytes {
 
 /// Decodes a value from the storage.
 ///
-/// * `what`: the name of the value in the error.
+/// * `what`: the name to use for the value in error messages.
 /// * Errors: [`StorageError::Unreadable`].
 pub(crate) fn decode<'b, T: Decode<'b, ()>>(
     what: &str,

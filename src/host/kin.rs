@@ -1,7 +1,10 @@
-//! Finds running nodes of the cluster from whose data another cluster was made. Both clusters would
-//! serve the same devices, and would eventually use the same downlink counter values.
+//! Restoring a backup creates a new cluster from an old cluster's data, and so does recovering from
+//! a surviving node. After a restore or recovery, this module detects whether the old cluster is
+//! still running. If the old and new clusters ran side by side, they would serve the same devices
+//! and eventually send the same downlink frame counter twice.
 //!
-//! Also lets a command greet a node without being one, to compare their cookies and clocks.
+//! This module also lets a command-line tool perform the peer handshake with a node, to check the
+//! cluster cookie and compare clocks.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -19,22 +22,23 @@ use crate::peer::noise::{self, Channel, Identity, NoiseError};
 use crate::peer::{CookieKey, Peers};
 use crate::world::{StreamOf, World};
 
-/// A running node of the cluster that [`find_member`] has searched for.
+/// A running node that [`find_member`] has found in the requested cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Relative {
     /// Name of the node, in the form `name@host`.
     pub name: String,
-    /// Address at which the node has answered.
+    /// The address at which the node responded.
     pub address: String,
 }
 
-/// Searches the given addresses for a node of the cluster `cluster`. The caller needs neither a
-/// cluster nor a storage.
+/// Searches the given addresses for a node of the cluster `cluster`. The search also works from a
+/// process that is not a cluster member and has no data folder.
 ///
-/// * `cookie`: the key that is derived from the cluster's cookie. Nodes with another cookie do not
-///   answer.
-/// * Returns the first node that belongs to `cluster`. The search takes a few seconds if a machine
-///   does not answer.
+/// * `cookie`: the key that is derived from the cluster cookie. The peer handshake uses it as the
+///   pre-shared key. Only nodes with the same cluster cookie respond to the handshake.
+/// * Returns the first matching node. The search also finds nodes of a new cluster that was
+///   restored or recovered from `cluster`. The search takes a few seconds if one of the machines
+///   does not respond.
 pub async fn find_member<W: World>(
     world: &W,
     cookie: CookieKey,
@@ -54,8 +58,9 @@ pub async fn find_member<W: World>(
     found
 }
 
-/// Returns the links of a command that is no node. It has no cluster and no address, so nodes keep
-/// no record of it.
+/// Creates a peer connection manager for a command-line tool that connects to nodes but is not a
+/// node itself. The tool sends no cluster id and no address in its handshake, so the nodes keep no
+/// record of the tool.
 fn visitor<W: World>(world: &W, cookie: CookieKey, name: &str) -> Peers<W> {
     let hello = Hello {
         versions: VERSIONS,
@@ -78,37 +83,40 @@ fn visitor<W: World>(world: &W, cookie: CookieKey, name: &str) -> Peers<W> {
         parent: None,
         posture: None,
     };
-    // Use a new identity key, so that no node mistakes the caller for a member.
+    // Use a random identity key, so that no node mistakes the command-line tool for a cluster
+    // member.
     let identity = Identity::new(Zeroizing::new(world.seed()));
     Peers::new(world.clone(), identity, cookie, hello)
 }
 
-/// What a node has told a command that has greeted it.
+/// The information that a command-line tool obtains by connecting to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Greeted {
     /// Name of the node, in the form `name@host`.
     pub name: String,
-    /// The node's cluster; `None` if it is still forming.
+    /// The id of the node's cluster, or `None` if the node does not belong to a cluster yet.
     pub cluster: Option<Id>,
-    /// `None` if the node's version does not send its time.
+    /// The difference between the node's wall clock and this machine's clock. `None` if the node
+    /// runs a Tern version that does not report its time.
     pub clock: Option<Offset>,
 }
 
-/// The difference between a node's wall clock and that of this machine.
+/// The difference between a node's wall clock and this machine's wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offset {
-    /// Time by which the node's clock is ahead, in microseconds.
+    /// The remote node's clock minus the local clock, in microseconds.
     pub ahead_us: i64,
-    /// Largest error of the measurement: half of the round trip.
+    /// The maximum measurement error, which is half the round-trip time.
     pub error: Duration,
 }
 
-/// The reason why the other end of a connection has not welcomed a command.
+/// The reason why a command-line tool's handshake with a node failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rebuff {
-    /// It has hung up at the first message, as a node with another cookie does.
+    /// The remote side closed the connection after the first handshake message. A node closes the
+    /// connection at this point if its cluster cookie differs from the tool's cookie.
     Cookie,
-    /// Any other reason, as text for an operator.
+    /// The handshake failed for any other reason, which the string explains to the operator.
     Other(String),
 }
 
@@ -121,8 +129,9 @@ impl From<NoiseError> for Rebuff {
     }
 }
 
-/// Greets the node at the other end of `stream`, and asks for its time. Unlike a link, this
-/// function tries once, and tells the reasons of a failure apart. The caller must limit the time.
+/// Performs the peer handshake with the node at the other end of `stream`, and requests the node's
+/// wall-clock time. This function tries only once. If the attempt fails, the error says whether the
+/// cause was a wrong cluster cookie. This function has no timeout, so the caller must apply one.
 ///
 /// * Errors: [`Rebuff`].
 pub async fn greet<W: World>(
@@ -158,24 +167,28 @@ pub async fn greet<W: World>(
     Ok(Greeted { name: hello.name, cluster: hello.cluster, clock })
 }
 
-/// A running node of a related cluster that serves the same devices, if this node has met one.
+/// Tracks whether any node of the old cluster is still running after a restore or recovery. A
+/// restore or recovery creates a new cluster from the old cluster's data. If both clusters kept
+/// running, they would serve the same devices.
 #[derive(Debug, Default)]
 pub(crate) struct Kin(Mutex<Option<(NodeKey, String)>>);
 
 impl Kin {
-    /// Sets the identity key and the name of the met node; `None` if the node is no longer a
-    /// danger.
+    /// Records that a node of the old cluster is still running. The argument is that node's
+    /// identity key and name. Pass `None` to clear the record. Callers pass `None` when the old
+    /// cluster's node joins this cluster, or when the operator runs `tern cluster standalone`.
     pub(crate) fn set(&self, met: Option<(NodeKey, String)>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = met;
     }
 
-    /// Returns the identity key and the name of the met node.
+    /// Returns the identity key and name of a node that is still running in the old cluster.
+    /// Returns `None` if no such node has been found.
     pub(crate) fn met(&self) -> Option<(NodeKey, String)> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns the reason why this node serves no gateways, with advice for the operator. Returns
-    /// `None` if this node has met no node of a related cluster.
+    /// Returns a message that tells the operator why this node has stopped serving gateways, and
+    /// what to do. Returns `None` if this node has not found a running node of the old cluster.
     pub(crate) fn warning(&self) -> Option<String> {
         let (_, name) = self.met()?;
         Some(format!(

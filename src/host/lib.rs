@@ -2,19 +2,23 @@
 //! links to other nodes, and the loop that calls [`node::Node`].
 //!
 //! * [`world`] and [`net`]: small traits for the sockets, files, clocks and random numbers that a
-//!   node needs. The crate `server` implements these traits with tokio and real files, the
-//!   simulator with madsim and faulty disks. This crate itself depends on neither tokio nor madsim.
-//! * [`runtime`]: short names for the channels of openraft's runtime trait.
-//! * [`storage`] and [`disk`]: one redb file with the log, the snapshot, the event rows and the
-//!   cursors. Every stored record has a checksum, and many batches of writes share one fsync.
-//! * `message`: the messages between the parts of a node, and between nodes.
+//!   node needs. The crate `server` implements these traits with tokio and real files. The
+//!   simulator implements [`world`] and [`net`] with madsim, and its simulated disks can fail. This
+//!   crate itself depends on neither tokio nor madsim.
+//! * [`runtime`]: type aliases for the channel types that openraft's `AsyncRuntime` provides.
+//! * [`storage`] and [`disk`]: the node's database, a single redb file. The database holds the Raft
+//!   log, the snapshot and the event log. The database also holds small local records that are not
+//!   replicated. The code calls these records *cursors*. Every stored record has a checksum, and
+//!   many batches of writes share one fsync.
+//! * `message`: defines the message types that are sent within a node and between nodes.
 //! * [`peer`]: the encrypted links between nodes.
-//! * [`raft`]: the replicated log, which connects openraft to the storage and to the state machine
-//!   in the node's loop.
-//! * [`service`]: the settings of a node, its start, and the handle through which other code calls
-//!   it.
-//! * [`discovery`]: where a node gets the addresses that DNS, multicast, etcd or Kubernetes give.
-//! * [`gauges`]: metrics of the log, the disk and the node's loop.
+//! * [`raft`]: the replicated log. This module connects openraft to the storage and to the state
+//!   machine, which runs in the node's main loop.
+//! * [`service`]: configures and starts a node, and provides the handle for calling the running
+//!   node.
+//! * [`discovery`]: supplies the node with peer addresses found through DNS, multicast, etcd or
+//!   Kubernetes.
+//! * [`gauges`]: metrics for the Raft log, the disk and the node's main loop.
 //! * [`autopsy`]: reads a node's storage directly, for tests.
 mod absence;
 mod advice;

@@ -1,9 +1,9 @@
-//! Measures the load of the node's loop: the share of time in which the loop works and does not
-//! wait.
+//! Measures the load of the node's main loop, which is the fraction of time that the loop is busy
+//! rather than idle.
 //!
-//! The health report contains this load, so that load balancers can use it. The reported load is
-//! the average of the last measurement and the previously reported load. Load balancers therefore
-//! do not react to a short burst of load.
+//! The node includes its load in the health report, for use by load balancers. The reported load is
+//! an exponential moving average, in which the latest measurement has half the weight. The
+//! averaging keeps load balancers from reacting to a short burst of load.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,34 +12,35 @@ use clock::{Duration, Instant};
 /// Length of the time window over which the load is measured.
 const WINDOW: Duration = Duration::from_secs(1);
 
-/// The load of a node's loop.
+/// Tracks the fraction of time that a node's main loop is busy.
 #[derive(Debug, Default)]
 pub(crate) struct Load {
-    /// Start of the current time window, in microseconds of the monotonic clock.
+    /// The start time of the current measurement window, in microseconds on the monotonic clock.
     since: AtomicU64,
-    /// Time at which the loop last began to work, in microseconds of the monotonic clock.
+    /// The time at which the main loop last became busy, in microseconds on the monotonic clock.
     working: AtomicU64,
-    /// Working time of the loop in the current time window, in microseconds.
+    /// How long the main loop has been busy in the current measurement window, in microseconds.
     busy: AtomicU64,
-    /// Average share of working time in the earlier time windows, in thousandths.
+    /// A moving average of the main loop's load, in thousandths (1,000 means always busy). The
+    /// average is updated whenever a measurement window ends.
     share: AtomicU64,
 }
 
 impl Load {
-    /// Records that the loop begins to work at the time `now`.
+    /// Records that the main loop became busy at the time `now`.
     pub(crate) fn work(&self, now: Instant) {
         self.turn(now.as_micros());
         self.working.store(now.as_micros(), Ordering::Relaxed);
     }
 
-    /// Records that the loop has nothing left to do at the time `now`.
+    /// Records that the main loop became idle at the time `now`.
     pub(crate) fn rest(&self, now: Instant) {
         let worked = now.as_micros().saturating_sub(self.working.load(Ordering::Relaxed));
         self.busy.fetch_add(worked, Ordering::Relaxed);
         self.turn(now.as_micros());
     }
 
-    /// Starts a new time window if the current one has lasted at least [`WINDOW`].
+    /// Starts a new measurement window if the current window has lasted at least [`WINDOW`].
     fn turn(&self, now: u64) {
         let since = self.since.load(Ordering::Relaxed);
         let window = u64::try_from(WINDOW.as_micros()).unwrap_or(u64::MAX);
@@ -54,7 +55,7 @@ impl Load {
         self.since.store(now, Ordering::Relaxed);
     }
 
-    /// Returns the share of time in which the loop worked during the last few seconds, in percent.
+    /// Returns the percentage of the last few seconds during which the main loop was busy.
     pub(crate) fn percent(&self, now: Instant) -> u32 {
         self.turn(now.as_micros());
         u32::try_from(self.share.load(Ordering::Relaxed) / 10).unwrap_or(100).min(100)

@@ -1,8 +1,10 @@
-//! Keeps looking at the addresses of discovery while the node runs.
+//! Periodically probes the addresses found by discovery, for as long as the node runs.
 //!
-//! A member connects to each address that leads to no member. It thereby finds members that have
-//! moved, shows its cluster to new nodes, and notices a second cluster. [`cluster::discovery`]
-//! decides what happens to two clusters.
+//! A member probes an address by connecting to it. Addresses of members that are already connected
+//! are skipped. These connections let the node find members whose addresses have changed, and
+//! advertise the cluster to new nodes. The connections also reveal whether the discovered nodes
+//! have formed more than one cluster. When two clusters detect each other, [`cluster::discovery`]
+//! decides whether one of them is dissolved.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,19 +30,21 @@ use crate::peer::link::{Line, Whom};
 use crate::runtime::AsyncRuntime;
 use crate::world::{Kept, World};
 
-/// How often a node updates what it tells about itself.
+/// How often a node refreshes the details that it announces to other nodes.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Number of looks between two rounds of connections.
+/// The discovery loop probes the discovered addresses on every nth iteration, where n is this
+/// constant.
 const LOOKS_PER_SURVEY: u32 = 8;
-/// Time for which a member stays in a cluster that has ended, so that the others learn of the end.
+/// How long a member keeps running after its cluster has been dissolved, so that the other members
+/// also learn of the dissolution.
 const LINGER: Duration = Duration::from_secs(1);
-/// Time limit for finding the IP addresses of a host name.
+/// Timeout for resolving a host name to IP addresses.
 const RESOLVE_MAX: Duration = Duration::from_secs(2);
-/// Advice for a node whose discovery is off because it has left a cluster.
+/// Tells the operator that this node has left a cluster and has therefore disabled discovery.
 const IS_OFF: &str = "this node has left a cluster, so it does not look for other nodes; `tern \
                       discovery enable` lets it join the cluster that discovery finds";
 
-/// What discovery needs to know about the replicated state.
+/// A summary of the replicated state, for use by discovery.
 struct Content {
     posture: Posture,
     members: u32,
@@ -62,7 +66,7 @@ fn content_of(state: &State) -> Content {
     }
 }
 
-/// Whether the node has left a cluster, which turns its discovery off.
+/// Returns whether the node has left a cluster. Leaving a cluster turns discovery off.
 pub(crate) fn is_apart<W: World>(world: &W) -> bool {
     matches!(intent_of(world), Ok(Some(Intent::Alone | Intent::Standalone)))
 }
@@ -93,7 +97,8 @@ pub(crate) async fn watch<W: World>(desk: Arc<FrontDesk<W>>) {
     }
 }
 
-/// Updates the greeting of this node, and the notice for its source of addresses.
+/// Refreshes this node's description of itself. Peer handshakes (`Hello`) and discovery
+/// announcements both carry the description.
 fn announce<W: World>(peers: &Peers<W>, board: &Board, content: Option<&Content>) {
     let posture = match content {
         _ if is_apart(peers.world()) => Posture::Apart,
@@ -108,8 +113,9 @@ fn announce<W: World>(peers: &Peers<W>, board: &Board, content: Option<&Content>
     board.announce(Notice { key: peers.key(), name, address, posture, is_lasting, beacon_key });
 }
 
-/// Returns the state of a link to each address of discovery, and to each node that has called
-/// recently. A member's own link stands for a new one.
+/// Tries to connect to every discovered address, and returns the state of each connection. Nodes
+/// that have recently connected to this node are probed too. If a working link to a member already
+/// exists, this function reports that link instead of opening a new one.
 async fn survey<W: World>(peers: &Peers<W>, board: &Board) -> Vec<(String, Line)> {
     let (ours, listed) = (peers.hello(), board.addresses());
     let mut wanted: BTreeSet<String> = listed.iter().cloned().chain(peers.visitors()).collect();
@@ -120,7 +126,9 @@ async fn survey<W: World>(peers: &Peers<W>, board: &Board) -> Vec<(String, Line)
             && let Line::Up { key, hello } = link.now()
             && wanted.remove(&hello.address)
         {
-            // The link may have connected before the member was admitted.
+            // If the connection was opened before the peer joined this cluster, the peer's `Hello`
+            // lacks the cluster id. Fill in the cluster id, so that later checks recognise the peer
+            // as a member.
             let hello = Arc::new(Hello { cluster: ours.cluster, ..(*hello).clone() });
             lines.push((hello.address.clone(), Line::Up { key, hello }));
         }
@@ -132,7 +140,8 @@ async fn survey<W: World>(peers: &Peers<W>, board: &Board) -> Vec<(String, Line)
     lines
 }
 
-/// Returns the nodes of other clusters in `lines`, each with the address at which it has answered.
+/// Filters the connections in `lines`, and returns the peers that belong to other clusters. Each
+/// node is returned with the address at which it responded.
 fn strangers<'a>(
     ours: &'a Hello,
     lines: &'a [(String, Line)],
@@ -145,7 +154,9 @@ fn strangers<'a>(
     })
 }
 
-/// Acts on the nodes of other clusters that have answered.
+/// Handles the case in which discovery finds a second cluster. This node might warn the operator.
+/// If this node's cluster holds no user data, the node might propose to dissolve it, so that the
+/// two clusters can merge. The node might also restart in order to join the second cluster.
 async fn meet<W: World>(
     peers: &Peers<W>,
     board: &Board,
@@ -161,7 +172,7 @@ async fn meet<W: World>(
     let ours = Party { cluster_id: office.identity.cluster.0, members, posture };
     let mut voters = office.consensus.composition().voters;
     if voters.is_empty() {
-        // This node was admitted, and has no log yet.
+        // This node has been admitted but has not received the Raft log yet.
         voters.extend(peers.contacts().iter().map(|one| one.raft_id));
     }
     let majority = voters.len() / 2 + 1;
@@ -173,7 +184,10 @@ async fn meet<W: World>(
             Meeting::Dissolve => target = Some(address),
             Meeting::Alert => rival = rival.or(Some(&theirs.name)),
         }
-        // The other members have gone to another cluster, and this node has missed the decision.
+        // A cluster without user data can commit a `Dissolve` command, which moves all its nodes to
+        // another cluster. This node might have missed that command. Suppose that some voters have
+        // moved to another cluster, and the rest cannot form a quorum. In that case, assume that
+        // this cluster has been dissolved. This node then joins the other cluster too.
         let was_member = peers.member(key).is_some_and(|raft_id| voters.remove(&raft_id));
         if was_member && voters.len() < majority && ours.posture != Posture::InUse {
             return move_to(peers, office, address.clone()).await;
@@ -183,7 +197,8 @@ async fn meet<W: World>(
     if let Some(into) = target.filter(|_| content.can_dissolve).cloned() {
         let mut request = [0; 16];
         request.copy_from_slice(&peers.world().seed()[..16]);
-        // If the log does not decide, the next round proposes the end again.
+        // The proposal to dissolve this cluster might fail. The node then proposes `Dissolve` again
+        // after the next round of probes.
         office.decide(RequestId(request), Command::Dissolve { into, members }).await;
     }
 }
@@ -202,7 +217,8 @@ fn note_rival(board: &Board, rival: Option<&String>) {
     }
 }
 
-/// Ends this node, so that it sets its empty storage aside and asks `target` for admission.
+/// Restarts this node so that it joins the cluster of `target`. The cluster that the node leaves
+/// holds no user data. During the restart, the node archives its old storage.
 async fn move_to<W: World>(peers: &Peers<W>, office: &Office<W>, target: String) {
     tracing::warn!(target, "this empty cluster ends: its nodes join the one that discovery finds");
     peers.begin_joining();
@@ -215,8 +231,9 @@ async fn move_to<W: World>(peers: &Peers<W>, office: &Office<W>, target: String)
     }));
 }
 
-/// Warns if DNS gives one address that belongs to no node. A Kubernetes service with a cluster IP
-/// looks like this.
+/// Warns if DNS discovery seems to return a load balancer instead of the nodes. The function
+/// suspects a load balancer if DNS returns a single IP address and no known node has that address.
+/// A Kubernetes service resolves to such a virtual address unless the service is headless.
 async fn note_balanced<W: World>(peers: &Peers<W>, board: &Board) {
     let answers = board.answers();
     let mut hosts: BTreeSet<&str> = answers.addresses().iter().map(|one| one.host()).collect();
@@ -241,7 +258,7 @@ async fn note_balanced<W: World>(peers: &Peers<W>, board: &Board) {
     }
 }
 
-/// Connects to all addresses of discovery now, and describes the results.
+/// Probes all discovered addresses immediately, and returns a report of the results.
 pub(crate) async fn describe<W: World>(peers: &Peers<W>, board: &Board) -> DiscoveryInfo {
     survey(peers, board).await;
     let mut info = board.info();
@@ -259,17 +276,19 @@ pub(crate) async fn describe<W: World>(peers: &Peers<W>, board: &Board) -> Disco
     info
 }
 
-/// What the command `discovery enable` has brought.
+/// The outcome of the `discovery enable` command.
 pub(crate) enum Enabled {
-    /// The state and the message of the answer.
+    /// The command is complete. The fields are a short status, such as `done` or `ignored`, and a
+    /// message for the operator.
     Answer(&'static str, &'static str),
-    /// The node must join the cluster of the node at this address. The join turns discovery on.
+    /// The node must join the cluster of the node at this address. Joining re-enables discovery.
     Found(String),
 }
 
-/// Turns discovery on again after the node has left a cluster.
+/// Turns discovery back on after the node has left a cluster.
 ///
-/// * Errors: the node has no discovery, or it is alone and discovery finds no cluster.
+/// * Errors: discovery is not configured. The call also fails if this node is a single-node cluster
+///   and finds no other cluster to join.
 pub(crate) async fn enable<W: World>(
     desk: &FrontDesk<W>,
     office: &Office<W>,

@@ -1,20 +1,21 @@
-//! A queue without a limit, so that senders never wait. These queues connect a node's loop with its
-//! tasks, in both directions.
+//! An unbounded queue, so senders never block. A node's main loop and its tasks communicate through
+//! these queues in both directions.
 //!
-//! Each module itself limits the number of items in its queue. The receiver removes all waiting
-//! items in one step, and can thus write, propose or apply them together.
+//! Each module that uses a queue is responsible for limiting the number of queued items. The
+//! receiver removes all queued items in one step, so it can write, propose or apply them as a
+//! batch.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx, watched};
 
-/// The sending end of the queue. All clones of the sending end send to the same receiver.
+/// The sending end of the queue. Clones of a `Mailbox` all share one receiver.
 pub(crate) struct Mailbox<R: AsyncRuntime, T: Send> {
-    /// Items that the receiver has not removed yet. `None` if the receiver was dropped.
+    /// The queued items, or `None` if the `Inbox` has been dropped.
     waiting: Arc<Mutex<Option<Vec<T>>>>,
-    // The lock allows several threads to share the sender, because the runtime's trait does not
-    // guarantee this.
+    // The mutex is needed because `AsyncRuntime` does not guarantee that a `WatchTx` can be shared
+    // between threads.
     signal: Arc<Mutex<WatchTx<R, u64>>>,
 }
 
@@ -71,15 +72,15 @@ impl<R: AsyncRuntime, T: Send> Inbox<R, T> {
         }
     }
 
-    /// Removes and returns all waiting items. Returns `None` if the queue is empty.
+    /// Removes and returns all queued items. Returns `None` if the queue is empty.
     pub(crate) fn try_take(&mut self) -> Option<Vec<T>> {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         waiting.as_mut().map(std::mem::take).filter(|items| !items.is_empty())
     }
 }
 
-/// Drops all waiting items together with the receiver. Callers that still wait for an answer get an
-/// error.
+/// Drops all queued items when the receiver is dropped. Any caller that is waiting for the response
+/// to a queued request then gets an error.
 impl<R: AsyncRuntime, T: Send> Drop for Inbox<R, T> {
     fn drop(&mut self) {
         let left = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -107,7 +108,7 @@ impl<R: AsyncRuntime, T: Send> Line<R, T> {
         !self.taken.is_empty()
     }
 
-    /// Whether the receiver has buffered items that it has not returned yet.
+    /// Returns whether the receiver has buffered items that it has not returned yet.
     pub(crate) fn is_waiting(&self) -> bool {
         !self.taken.is_empty()
     }

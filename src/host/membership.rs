@@ -1,11 +1,14 @@
 //! Carries out the operator's commands `cluster join`, `leave`, `remove` and `status` on a running
 //! node.
 //!
-//! [`cluster::join`] decides which of two nodes joins the other. Without a common decision, both
-//! nodes might give up their data, or each might wait for the other. This module collects the data
-//! that [`cluster::join`] needs about the two nodes, and then starts the join. The joining node
-//! must restart, so the API call can return *underway* before the node has joined. The list of
-//! members shows when the join is complete.
+//! `cluster join` involves two nodes, and one of them must move to the other node's cluster.
+//! [`cluster::join`] decides which node switches clusters, and both nodes must reach the same
+//! decision. If each node decided differently, both might switch clusters and discard their data,
+//! or each might wait for the other. This module counts the members and devices in both clusters,
+//! and passes the counts to [`cluster::join`]. This module then makes the chosen node switch
+//! clusters. Moving to another cluster requires a restart, and the API call does not always wait
+//! for the restart. The response might therefore report the state `underway`. The operator can
+//! check the member list to see whether the join has finished.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -38,20 +41,20 @@ use crate::upgrade::{self, Levels};
 use crate::vigil;
 use crate::world::{Kept, World};
 
-/// How long this node waits for one answer of another node.
+/// How long this node waits for a single response from another node.
 const ASK_MAX: Duration = Duration::from_secs(4);
-/// How long a call waits for a node that is busy with another join.
+/// How long an API call waits for a node that is busy with another `cluster join`.
 const SETTLE_MAX: Duration = Duration::from_secs(12);
-/// Pause before a node that is busy with another join is asked again.
+/// Delay before retrying a node that is busy with another `cluster join`.
 const SETTLE_LOOK: Duration = Duration::from_millis(200);
-/// How long a call waits until the cluster has removed a member.
+/// How long an API call waits for the cluster to remove a member.
 const REMOVAL_MAX: Duration = Duration::from_secs(15);
-/// How often a call checks whether the cluster has removed the member.
+/// The interval at which `cluster remove` checks whether the removal is complete.
 const REMOVAL_LOOK: Duration = Duration::from_millis(50);
-/// Pause before a leaving node repeats its proposal to leave the cluster.
+/// Delay before a leaving node retries its proposal to leave the cluster.
 const LEAVE_AGAIN: Duration = Duration::from_secs(1);
 
-/// Answers API calls about the members of the cluster.
+/// Handles the API calls that concern cluster membership.
 pub(crate) struct Registrar<W: World> {
     pub(crate) world: W,
     pub(crate) desk: Arc<FrontDesk<W>>,
@@ -66,19 +69,19 @@ struct Target {
     has_port: bool,
 }
 
-/// The result of one attempt to carry out the command `cluster join`.
+/// The result of one attempt to execute the `cluster join` command.
 enum Tried {
-    /// The attempt to join has ended, and this is the answer to the API call.
+    /// The attempt has ended, with this response for the API caller.
     Answer(MembershipAnswer),
-    /// One of the two nodes is busy with another join, so the call tries again after a pause.
+    /// This node or the target is busy with another `cluster join`, so this node retries later.
     Later(JoinRefusal),
-    /// No node answers at the given address. A node that was busy with a join a moment ago might be
-    /// restarting.
+    /// No node responds at the given address. The target might only be restarting to complete an
+    /// earlier `cluster join`, so it might soon be reachable again.
     Down(ApiError),
 }
 
 impl Target {
-    /// Parses the text with which an operator names a node: `n2`, `n2@host`, `n2@host:port` or
+    /// Parses a node name or address from the operator: `n2`, `n2@host`, `n2@host:port` or
     /// `host:port`. A name without a host means a node on this machine.
     fn parse(text: &str, local_host: &str) -> Result<Self, String> {
         let text = text.trim();
@@ -88,7 +91,7 @@ impl Target {
             None => (Some(text), local_host),
         };
         let (host, port) = match place.rsplit_once(':') {
-            // A host with colons but without brackets is an IPv6 address without a port.
+            // In an IPv6 address without brackets, the last colon does not introduce a port.
             Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, Some(port)),
             Some(_) | None => (place, None),
         };
@@ -103,7 +106,7 @@ impl Target {
 }
 
 impl<W: World> Registrar<W> {
-    /// Answers an API call about the members of the cluster.
+    /// Handles an API call that concerns cluster membership.
     pub(crate) async fn answer(&self, ask: ClusterAsk) -> CallReply {
         let Some(office) = self.desk.office.get() else { return Err(starting()) };
         match ask {
@@ -207,8 +210,7 @@ impl<W: World> Registrar<W> {
         let mut target = Target::parse(text, own.host()).map_err(|why| {
             ApiError::invalid("node", format!("{why} (name@host, name@host:port or host:port)"))
         })?;
-        // If the operator gave no port, this node tries the default port, and then the port that it
-        // uses itself.
+        // If the operator gave no port, try the default port first and then this node's own port.
         let moved = target.address.at(office.address.port());
         let is_moved = !target.has_port && ![&target.address, &office.address].contains(&&moved);
         if is_moved && !self.is_there(&target, &target.address).await {
@@ -243,8 +245,9 @@ impl<W: World> Registrar<W> {
         }
     }
 
-    /// Returns whether this node or another one restarts for a join between the two. A connection
-    /// can then fail at any step, even in a way that looks like a wrong cookie.
+    /// Returns whether this node is restarting to join another cluster, or another node is
+    /// restarting to join this cluster. A restarting node can drop a connection during the
+    /// handshake, which looks the same as a wrong cluster cookie.
     fn is_amid_join(&self, office: &Office<W>) -> bool {
         let announced = *office.announced.lock().unwrap_or_else(PoisonError::into_inner);
         let is_recent = |at| self.peers().now().since(at) < SETTLE_MAX;
@@ -281,7 +284,7 @@ impl<W: World> Registrar<W> {
             return Err(refused(&JoinRefusal::SameName(name)));
         }
         let Some(side) = side else {
-            // The other node is joining this cluster or a different one.
+            // The other node is in the middle of joining this cluster or a different one.
             if hello.joining {
                 return Ok(Tried::Later(JoinRefusal::Busy(name)));
             }
@@ -304,7 +307,7 @@ impl<W: World> Registrar<W> {
         }
     }
 
-    /// Collects the data about this node that [`cluster::join`] needs.
+    /// Describes this node and its cluster, as input for the decision in [`cluster::join`].
     async fn side(
         &self,
         office: &Arc<Office<W>>,
@@ -324,14 +327,14 @@ impl<W: World> Registrar<W> {
         })
     }
 
-    /// Returns whether the node `target` answers at `address`. If the operator gave no name, any
-    /// node at the address is accepted.
+    /// Returns whether the node `target` responds at `address`. If the operator did not specify a
+    /// node name, any node at the address is accepted.
     async fn is_there(&self, target: &Target, address: &PeerAddress) -> bool {
         let there = self.dial(address).await;
         there.is_ok_and(|(_, them)| target.name.as_ref().is_none_or(|name| *name == them.name))
     }
 
-    /// Connects to the node at `address`, and reads how that node describes itself.
+    /// Connects to the node at `address`, and reads that node's description of itself.
     async fn dial(&self, address: &PeerAddress) -> Result<(Dialled<W>, Theirs), String> {
         let dialled = self.peers().dial(&address.to_string(), None).await?;
         let (key, hello) = (dialled.key, Arc::clone(&dialled.hello));
@@ -375,7 +378,7 @@ impl<W: World> Registrar<W> {
         }
     }
 
-    /// Makes this node move its data to another folder and join the other cluster.
+    /// Makes this node archive its current data and restart as a member of the other cluster.
     async fn move_to(
         &self,
         office: &Arc<Office<W>>,
@@ -390,8 +393,8 @@ impl<W: World> Registrar<W> {
             Err(_) => return Ok(Tried::Later(JoinRefusal::Busy(them.clone()))),
             Ok(_) => return Err(failed("the other node does not answer as it should")),
         }
-        // A node that is inviting another node must stay in its cluster, because it has to admit
-        // the invited node.
+        // A peer that accepts an invitation from this node will soon send a request to join this
+        // node's cluster. This node must not switch clusters while it is inviting a peer to join.
         if office.inviting.load(Ordering::SeqCst) || !self.peers().begin_joining() {
             return Ok(Tried::Later(JoinRefusal::Busy(us.name.clone())));
         }
@@ -418,8 +421,8 @@ impl<W: World> Registrar<W> {
                 Ok(Outcome::Membership(answer))
             }
             Err(error) => {
-                // The log might still decide the request to leave, although the call has failed. If
-                // the log decides to remove this node later, the node ends.
+                // The API call returns an error, but the proposal to remove this node might still
+                // be committed later. If the cluster does remove this node later, the node stops.
                 if let Err(error) = self.world.keep(Kept::Intent, None) {
                     tracing::warn!(%error, "cannot withdraw the intent to leave");
                 }
@@ -428,7 +431,7 @@ impl<W: World> Registrar<W> {
         }
     }
 
-    /// Proposes to the log that a member leaves the cluster.
+    /// Proposes a command that marks a member as leaving the cluster.
     async fn let_go(&self, office: &Arc<Office<W>>, node: NodeId) -> Result<(), ApiError> {
         let mut request = [0; 16];
         request.copy_from_slice(&self.world.seed()[..16]);
@@ -501,16 +504,18 @@ impl<W: World> Registrar<W> {
     }
 }
 
-/// What the other node of a join reports about itself.
+/// The details that the remote node reports about itself during `cluster join`.
 struct Theirs {
     name: NodeName,
-    /// What [`cluster::join`] needs to know about the other node. `None` if the other node has no
-    /// cluster.
+    /// A summary of the remote node's cluster. [`cluster::join`] uses the summary to decide which
+    /// of the two nodes switches clusters. `None` if the remote node is not in a cluster.
     side: Option<Side>,
     hello: Arc<Hello>,
 }
 
-/// Decides whether the other node can join this cluster when an operator asks for it.
+/// Decides which node switches clusters when a `cluster join` request sets the `attach` flag. The
+/// `attach` flag forces the remote node to join this node's cluster, never the other way round.
+/// Returns an error if the remote node's cluster has other members or any registered devices.
 fn attached(us: &Side, them: &Side) -> Result<Verdict, ApiError> {
     if them.members > 1 {
         let why = format!(
@@ -554,7 +559,8 @@ fn underway(message: &str, node: &str) -> Result<Tried, ApiError> {
     Ok(Tried::Answer(MembershipAnswer { state, message, node: node.to_owned() }))
 }
 
-/// Repeats the request to leave the cluster after a restart, until the log has decided it.
+/// Asks the cluster to remove this node, and retries until the proposal is committed. The node
+/// calls this function at boot if a restart interrupted `cluster leave`.
 pub(crate) async fn go_on_leaving<W: World>(registrar: Registrar<W>) {
     loop {
         W::Runtime::sleep(LEAVE_AGAIN).await;

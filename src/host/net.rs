@@ -1,8 +1,8 @@
 //! Traits for the sockets that a node uses: UDP sockets, TCP listeners and TCP connections.
 //!
 //! These traits are small, because the simulator has to implement all of them. Implementations set
-//! `TCP_NODELAY` on every connection. Without `TCP_NODELAY`, messages of an MQTT broker take 20 to
-//! 40 ms longer.
+//! `TCP_NODELAY` on every connection. Without `TCP_NODELAY`, MQTT messages would be delayed by 20
+//! to 40 ms.
 
 use std::future::Future;
 use std::io;
@@ -17,8 +17,9 @@ pub trait Datagrams: Send + Sync + 'static {
     /// * Returns the length of the datagram and the address of its sender. A datagram that is
     ///   longer than `buffer` is truncated, so callers should pass a buffer of 65,535 bytes.
     /// * Cancel-safe: a dropped future loses no datagram.
-    /// * Errors: errors of the operating system, some of them temporary, such as an ICMP refusal of
-    ///   an earlier datagram. After an error, the caller pauses and then receives again.
+    /// * Errors: any error from the operating system. Some errors are temporary, such as an ICMP
+    ///   error caused by an earlier datagram. After an error, the caller should wait briefly and
+    ///   then call `recv` again.
     fn recv(
         &self,
         buffer: &mut [u8],
@@ -40,19 +41,20 @@ pub trait Listener: Send + 'static {
 
     /// Waits for the next connection and accepts it. This function is cancel-safe.
     ///
-    /// Errors: errors of the operating system, some of them temporary, such as too many open files.
-    /// After an error, the caller pauses and then accepts again.
+    /// Errors: any error from the operating system. Some errors are temporary, such as having too
+    /// many open files. After an error, the caller should wait briefly and then call `accept`
+    /// again.
     fn accept(&mut self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
 
     /// Returns the address to which the listener is bound, with the actual port number.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
 
-/// A TCP connection, which can be split into a receiving and a sending half.
+/// A TCP connection, which can be split into a read half and a write half.
 pub trait Stream: Send + 'static {
-    /// The type of the receiving half.
+    /// The type of the connection's read half.
     type Reader: Reader;
-    /// The type of the sending half.
+    /// The type of the connection's write half.
     type Writer: Writer;
 
     /// Splits the connection into its two halves. The connection closes when both halves are
@@ -65,13 +67,13 @@ pub trait Stream: Send + 'static {
     }
 }
 
-/// The receiving half of a connection.
+/// The read half of a connection.
 pub trait Reader: Send + 'static {
     /// Appends at most `limit` received bytes to `buffer`.
     ///
-    /// * Returns the number of appended bytes. If `limit` is greater than 0, a result of 0 means
-    ///   that the peer will send nothing more.
-    /// * Cancel-safe: a dropped future loses no byte.
+    /// * Returns the number of appended bytes. A return value of 0 means end of stream, unless
+    ///   `limit` is 0.
+    /// * Cancel-safe: no bytes are lost if the future is dropped.
     fn read(
         &mut self,
         buffer: &mut BytesMut,
@@ -79,9 +81,9 @@ pub trait Reader: Send + 'static {
     ) -> impl Future<Output = io::Result<usize>> + Send;
 }
 
-/// The sending half of a connection.
+/// The write half of a connection.
 pub trait Writer: Send + 'static {
-    /// Sends all of `bytes`, and waits while the peer cannot receive them.
+    /// Sends all of `bytes`. If the peer is reading too slowly, this function waits.
     ///
     /// Not cancel-safe: after an error or a dropped future, the caller must close the connection.
     fn write_all(&mut self, bytes: &[u8]) -> impl Future<Output = io::Result<()>> + Send;

@@ -1,6 +1,6 @@
-//! Runs the loop of a node: passes inputs to [`Node`], and carries out the effects that [`Node`]
-//! returns, in order. The loop itself makes no decisions. [`crate::turns`] chooses which input the
-//! loop handles next.
+//! The node's main loop, which passes inputs to [`Node`] and executes the resulting effects in
+//! order. The main loop only performs I/O, and leaves all protocol decisions to [`Node`]. The
+//! module [`crate::turns`] decides which input the main loop handles next.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use crate::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach};
 use crate::storage::{Batch, Op, StorageError};
 use crate::world::{Kept, World};
 
-/// Pause before event rows are read again, because a full disk has closed the storage file.
+/// Delay before retrying an event log read that failed because of a full disk.
 const READ_AGAIN: clock::Duration = clock::Duration::from_millis(200);
 
 pub(crate) struct NodeLoop<W: World> {
@@ -39,28 +39,32 @@ pub(crate) struct NodeLoop<W: World> {
     pub(crate) sockets: Vec<Arc<W::Datagrams>>,
     pub(crate) calls_of_log: Rx<W::Runtime, Call<W::Runtime>>,
     pub(crate) locals: Line<W::Runtime, Local<W::Runtime>>,
-    /// API calls that wait for this loop, and the task that carries out long reads.
+    /// The state for serving API calls. The field holds the queue of incoming API calls, and a
+    /// handle to the background task that runs slow read requests.
     pub(crate) people: People<W::Runtime>,
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
     pub(crate) events: Rx<W::Runtime, Event<W::Runtime>>,
     pub(crate) told: Mailbox<W::Runtime, Told<W::Runtime>>,
-    /// Channels for the replies to commands about members. The map's keys are request ids.
+    /// Reply channels for pending membership commands, keyed by request id.
     pub(crate) decisions: BTreeMap<RequestId, OnceTx<W::Runtime, Reply>>,
-    /// Channels to the callers that wait until the node has drained.
+    /// Reply channels for pending drain requests. A reply is sent when this node has finished its
+    /// outstanding work and is ready to shut down.
     pub(crate) drains: Vec<OnceTx<W::Runtime, ()>>,
     pub(crate) peers: Peers<W>,
     pub(crate) raft_id: u64,
-    /// Size of one piece of a snapshot, in bytes.
+    /// Size of one snapshot chunk, in bytes.
     pub(crate) piece_bytes: usize,
-    /// Number of [`Local::Heard`] inputs that the loop has not handled yet.
+    /// How many messages from other nodes are waiting in the main loop's queue. Each is a
+    /// [`Local::Heard`].
     pub(crate) unheard: Arc<AtomicUsize>,
-    /// Keeps track of the event rows that are missing on this node's disk.
+    /// Tracks the gaps in this node's copy of the event log. Installing a snapshot can leave a gap,
+    /// because snapshots do not contain events.
     pub(crate) rows: Arc<Ledger<W::Runtime, W::Disk>>,
     pub(crate) fatal: Fatal<W::Runtime>,
     pub(crate) ways: BTreeMap<StreamId, Way<W::Runtime>>,
     pub(crate) calls: BTreeMap<CallId, Caller<W::Runtime>>,
     pub(crate) desk: Arc<FrontDesk<W>>,
-    /// The number of devices that this node last reported to the other nodes.
+    /// The device count that this node most recently announced to the other nodes.
     pub(crate) devices: usize,
     pub(crate) load: Arc<Load>,
 }
@@ -88,8 +92,11 @@ impl<W: World> NodeLoop<W> {
         }
     }
 
-    /// Replaces the replicated state with the state from a snapshot. [`Node`] must know the missing
-    /// event rows before it gets the new state. [`Node`] would otherwise skip the missing rows.
+    /// Replaces the replicated state with the state from a snapshot. Snapshots do not contain
+    /// events, so restoring a snapshot can leave a gap in this node's event log. Report the gap in
+    /// the event log to [`Node`] first, and only then install the snapshot's state. If `Node` did
+    /// not know about the gap, it would skip the missing events instead of waiting for them to be
+    /// fetched.
     fn restore(&mut self, state: State) -> Result<(), MachineError> {
         let before = self.node.state().next_event();
         let jumped = self.rows.jump(before, &state);
@@ -208,8 +215,9 @@ impl<W: World> NodeLoop<W> {
                     let op = Op::DropCursor { key: key.into() };
                     drop(self.disk.commit(Batch::new().with(op).lazily()));
                 }
-                // Postpone the read, because new event rows are written only after all log entries
-                // are applied.
+                // Defer reading the event log until a later iteration of the main loop. The
+                // requested event rows might not be stored yet, because rows are only written after
+                // the whole batch of log entries has been applied.
                 Effect::ReadEvents { token, from, limit } => {
                     self.local.push(Local::ReadEvents(token, from, limit));
                 }
@@ -231,7 +239,8 @@ impl<W: World> NodeLoop<W> {
     }
 
     pub(crate) fn reply(&mut self, call: CallId, result: CallReply) {
-        // If the caller has stopped waiting, there is no channel for the answer.
+        // If the API caller has stopped waiting, `calls` has no entry for it, and the response is
+        // discarded.
         if let Some(to) = self.calls.remove(&call) {
             answer::<W::Runtime, _>(to.answer, result);
         }
@@ -257,7 +266,7 @@ impl<W: World> NodeLoop<W> {
         });
     }
 
-    /// Reports the number of devices to the other nodes, if the number has changed.
+    /// Updates the device count in this node's `Hello` handshake message.
     fn count_devices(&mut self) {
         let devices = self.node.state().device_count();
         if devices != self.devices {
@@ -267,8 +276,8 @@ impl<W: World> NodeLoop<W> {
         }
     }
 
-    /// Opens and closes links, so that this node has one link to each member in the replicated
-    /// state.
+    /// Opens and closes peer links to match the current member list, so that this node has one link
+    /// to each member.
     fn follow_members(&mut self) {
         let state = self.node.state();
         if state.cluster().is_none() {
@@ -283,19 +292,22 @@ impl<W: World> NodeLoop<W> {
         let contacts = contacts(state);
         let members = u32::try_from(contacts.len()).unwrap_or(u32::MAX);
         self.peers.introduce(|hello| hello.members = members);
-        // While this node catches up with the log, its state might not list the node itself yet.
-        // Until the state lists this node, keep the links to the members from this node's
-        // admission.
+        // While this node is catching up with the Raft log, its replicated state might not list it
+        // as a member yet. Until the replicated state lists this node as a member, the node keeps
+        // the peer list that it received when it joined.
         if contacts.iter().any(|one| one.raft_id == self.raft_id) {
             self.peers.set_members(&contacts, gone);
         }
     }
 
-    /// Stores that the node must join another cluster, and ends the node. After its restart, the
-    /// node moves its old data to another folder and joins the other cluster.
+    /// Records on disk that this node is about to join another cluster, and then restarts the node.
+    /// After its restart, the node moves its old data to another folder and joins the other
+    /// cluster.
     pub(crate) fn leave_for(&self, target: String, to: Option<Id>, discard_local: bool) {
         let state = self.node.state();
-        // Members or devices may have been added since the join was decided.
+        // Check again that joining is safe. This node's current cluster might have gained a device
+        // or a member since the node decided to leave it. Switching clusters would then lose the
+        // device's data, or leave the other member behind.
         let has_devices = state.device_count() > 0 && !discard_local;
         if state.live_members().count() > 1 || has_devices {
             tracing::warn!(%target, "not joining: this node has devices or other members by now");
@@ -319,7 +331,9 @@ impl<W: World> NodeLoop<W> {
         detach::<W::Runtime>(async move {
             match commit.await {
                 Ok(()) => local.push(Local::Input(Input::CursorPersisted { token })),
-                // The disk is full, so this downlink counter value must not be used for a frame.
+                // The disk is full, so the write failed. Do not send `CursorPersisted`, because
+                // nothing was saved. A failed write is safe, because `Node` uses a downlink frame
+                // counter only after `CursorPersisted` confirms that it is on disk.
                 Err(StorageError::Full) => {}
                 Err(error) => fatal.raise(Ended::Failed(error.to_string())),
             }
@@ -329,7 +343,8 @@ impl<W: World> NodeLoop<W> {
     pub(crate) fn read_events(&mut self, token: Token, from: u64, limit: usize) {
         match read_rows(self.disk.database().event_rows(from, limit)) {
             Ok(rows) => self.node.handle(self.world.now(), Input::EventsRead { token, rows }),
-            // A full disk closes the storage file until there is free space again.
+            // A disk-full error temporarily closes the storage file, which makes reads fail too.
+            // Retry the read later.
             Err(StorageError::Full) => {
                 let local = self.local.clone();
                 detach::<W::Runtime>(async move {
@@ -341,7 +356,7 @@ impl<W: World> NodeLoop<W> {
         }
     }
 
-    /// Searches event rows for an API call, outside the node's loop.
+    /// Searches the event log on behalf of an API call, outside the node's main loop.
     pub(crate) fn scan_events(&self, token: Token, mut scan: Box<Scan>) {
         let (disk, local, fatal) = (self.disk.clone(), self.local.clone(), self.fatal.clone());
         self.people.readers.read(move || {
@@ -356,8 +371,8 @@ impl<W: World> NodeLoop<W> {
         });
     }
 
-    /// Searches the event rows again after a pause, because a full disk has closed the storage
-    /// file.
+    /// Schedules a retry of an event log search. The search failed because a disk-full error has
+    /// temporarily closed the storage file.
     pub(crate) fn scan_later(&self, token: Token, scan: Box<Scan>) {
         let local = self.local.clone();
         detach::<W::Runtime>(async move {
@@ -366,7 +381,7 @@ impl<W: World> NodeLoop<W> {
         });
     }
 
-    /// Runs slow work outside the node's loop, and passes the result to the loop.
+    /// Runs slow work outside the node's main loop, and sends the result back to the loop.
     fn work(&self, run: impl FnOnce() -> Input + Send + 'static) {
         let local = self.local.clone();
         detach::<W::Runtime>(async move {
@@ -388,8 +403,8 @@ fn read_rows(rows: Result<Vec<(u64, Bytes)>, StorageError>) -> Result<Vec<EventR
     rows?.iter().map(unreadable).collect()
 }
 
-/// A view of the replicated state that is encoded piece by piece. Later log entries do not change
-/// the view.
+/// A point-in-time snapshot of the replicated state. The snapshot is encoded one chunk at a time.
+/// Log entries that are applied later do not affect the snapshot.
 struct Frozen(SnapshotReader);
 
 impl Chunks for Frozen {

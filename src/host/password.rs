@@ -1,7 +1,7 @@
 //! Hashes passwords with Argon2id. Hashing is slow on purpose, so callers must not hash inside the
 //! node's loop.
 //!
-//! The Argon2id parameters are the defaults of the library: 19 MiB of memory, two passes, one lane
+//! The Argon2id parameters are the library's defaults: 19 MiB of memory, two passes, one lane
 //! (OWASP's first choice).
 
 use argon2::Argon2;
@@ -10,17 +10,18 @@ use node::Secret;
 use node::hashes::KnownHash;
 use sha2::{Digest as _, Sha512};
 
-/// Hashes a password. Returns a string in PHC format, with which [`fits`] later checks a password.
+/// Hashes a password. Returns the hash as a string in PHC format. To verify a password later, pass
+/// the password and the hash to [`fits`].
 ///
-/// The returned string is empty if the library refuses the password, for example because it is 4
-/// GiB long. No password matches an empty string.
+/// The returned string is empty if the Argon2 library rejects the password, for example because the
+/// password is 4 GiB long. Checking any password against an empty hash fails.
 pub fn hash(password: &Secret, salt: &[u8; 16]) -> String {
     let hashed = Argon2::default().hash_password_with_salt(password.expose().as_bytes(), salt);
     hashed.map(|hash| hash.to_string()).unwrap_or_default()
 }
 
-/// Whether a password matches a string that [`hash`] returned, or an imported hash. No password
-/// matches a malformed string.
+/// Returns whether a password matches a stored hash. The hash can come from [`hash`], or can be
+/// imported from another system. Returns `false` if the stored hash is malformed.
 pub fn fits(password: &Secret, phc: &str) -> bool {
     let password = password.expose().as_bytes();
     match KnownHash::read(phc) {
@@ -36,7 +37,7 @@ pub fn fits(password: &Secret, phc: &str) -> bool {
     }
 }
 
-/// Derives a key of 32 bytes from a secret that a person may have chosen. Each attempt to guess the
+/// Derives a 32-byte key from a secret that a person might have chosen. Each attempt to guess the
 /// secret needs one run of Argon2id, so guessing is slow.
 pub fn derive(secret: &[u8], salt: &[u8; 16]) -> [u8; 32] {
     let mut key = [0; 32];

@@ -1,6 +1,6 @@
-//! Queues API calls for the node's loop. The loop handles API calls only after its work for frames.
-//! API calls that read many objects are answered outside the loop, one after the other. A long
-//! queue of API calls therefore does not delay frames.
+//! Queues API calls for the node's main loop. The main loop gives LoRaWAN frames priority over API
+//! calls. API calls that read many objects run one at a time on a separate task, so they do not
+//! block the node's main loop. A long queue of API calls therefore does not delay frames.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -13,28 +13,30 @@ use crate::message::local::CallReply;
 use crate::raft::machine::answer;
 use crate::runtime::{AsyncRuntime, OnceTx, detach};
 
-/// An API call that waits for the node's loop.
+/// An API call that is queued for the node's main loop.
 pub(crate) struct Asked<R: AsyncRuntime> {
     pub(crate) call: CallId,
     pub(crate) input: Input,
     pub(crate) to: Caller<R>,
 }
 
-/// The receiver of the answer to an API call.
+/// A handle for sending the response back to the caller of an API operation.
 pub(crate) struct Caller<R: AsyncRuntime> {
     pub(crate) answer: OnceTx<R, CallReply>,
-    /// The caller drops the referenced value when it stops waiting for the answer.
+    /// Lets the main loop detect that the API call has been cancelled. The caller holds the `Arc`
+    /// behind this weak reference while it waits for the response. If the `Arc` has no strong
+    /// references left, the caller has cancelled the API call.
     pub(crate) caller: Weak<()>,
 }
 
 impl<R: AsyncRuntime> Caller<R> {
-    /// Whether the caller has stopped waiting for the answer.
+    /// Returns whether the caller has stopped waiting for the response.
     pub(crate) fn has_left(&self) -> bool {
         self.caller.strong_count() == 0
     }
 }
 
-/// Sends API calls to the loop of a node. All clones send to the same node.
+/// Sends API calls to a node's main loop. All clones send to the same node.
 pub(crate) struct Callers<R: AsyncRuntime> {
     asked: Mailbox<R, Asked<R>>,
     next: Arc<AtomicU64>,
@@ -46,7 +48,8 @@ impl<R: AsyncRuntime> Clone for Callers<R> {
     }
 }
 
-/// The receiving end of the queue of API calls, with the task that carries out long reads.
+/// Holds the receiving end of the API call queue, and a handle to the background task that runs
+/// slow read queries.
 pub(crate) struct People<R: AsyncRuntime> {
     pub(crate) line: Line<R, Asked<R>>,
     pub(crate) readers: Readers<R>,
@@ -76,19 +79,21 @@ impl<R: AsyncRuntime> Callers<R> {
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// The task that carries out long reads, one after the other.
+/// The background task that runs slow read queries, one at a time.
 pub(crate) struct Readers<R: AsyncRuntime> {
     work: Mailbox<R, Work>,
 }
 
 impl<R: AsyncRuntime> Readers<R> {
-    /// Starts the task for long reads. The task ends when this value is dropped.
+    /// Spawns the background task that runs slow read queries for the API. The task exits when the
+    /// returned handle is dropped.
     pub(crate) fn spawn() -> Self {
         let (work, mut waiting) = mailbox::<R, Work>();
         detach::<R>(async move {
             while let Some(all) = waiting.take().await {
                 for one in all {
-                    // If the work fails, the caller sees that the answer channel is closed.
+                    // If the query fails, the API caller finds that the response channel has been
+                    // closed.
                     let _ = R::spawn_blocking(one).await;
                 }
             }
@@ -96,8 +101,8 @@ impl<R: AsyncRuntime> Readers<R> {
         Self { work }
     }
 
-    /// Queues an API call that reads many objects. The task skips a call that its caller has
-    /// abandoned.
+    /// Queues an API call that reads many objects. The background task skips the API call if the
+    /// caller has stopped waiting.
     pub(crate) fn answer(&self, question: Box<Question>, to: Caller<R>) {
         self.read(move || {
             if !to.has_left() {
@@ -106,7 +111,8 @@ impl<R: AsyncRuntime> Readers<R> {
         });
     }
 
-    /// Queues a long read behind all earlier ones.
+    /// Queues an expensive read-only query behind all earlier queries. The query runs outside the
+    /// node's main loop.
     pub(crate) fn read(&self, work: impl FnOnce() + Send + 'static) {
         self.work.push(Box::new(work));
     }

@@ -1,11 +1,11 @@
-//! Sends the node's proposals to the leader, and repeats them until the log has decided them.
+//! Sends this node's proposals to the Raft leader, and retries them until they are committed.
 //!
-//! A proposal is *outstanding* until this node has applied the log's decision about it, or until
-//! its time limit has passed. The proposer sends all outstanding proposals to the leader in order.
-//! The leader can be this node or another node. If the leader changes or does not answer, the
-//! proposer sends all outstanding proposals again. The repeated proposals keep their order and
-//! their request ids. If the log receives a proposal again, it repeats its first answer. Proposals
-//! that arrive together become one log entry.
+//! A proposal is *outstanding* until this node has applied the log entry that contains it, or until
+//! the proposal times out. The proposer sends all outstanding proposals to the leader in order. The
+//! leader can be this node or another node. If the leader changes or does not respond, the proposer
+//! resends all outstanding proposals. Resent proposals keep their order and their request ids. If a
+//! proposal is committed twice, the state machine returns the original reply the second time.
+//! Proposals that arrive together are batched into one log entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,48 +25,51 @@ use crate::raft::{ConsensusOf, Pending, ProposeError, Standing};
 use crate::runtime::{AsyncRuntime, OnceTx, OneshotSender, Select3, WatchReceiver, detach};
 use crate::world::World;
 
-/// Maximum number of commands in one log entry. Commands above this limit go into the next log
-/// entry.
+/// Maximum number of commands in one log entry. Any further commands go into the next log entry.
 const PROPOSALS_PER_ENTRY: usize = 256;
 /// Approximate maximum size of one log entry in bytes. A command that is larger than the limit gets
 /// a log entry of its own.
 const ENTRY_BYTES: usize = 512 * 1024;
-/// Maximum time that the proposer counts between two readings of the clock. Without this limit,
-/// sessions and queue items could expire because the process was paused.
+/// If the monotonic clock advances by more than this between two readings, the leader counts only
+/// this much as elapsed time. The cluster uses the elapsed time to expire sessions and queue items.
+/// Without this limit, suspending the process for a long time could make all sessions and queue
+/// items expire at once.
 const ELAPSED_MAX: Duration = Duration::from_secs(10);
-/// How often the proposer reads the clock while there are no proposals.
+/// How often this task reads the monotonic clock while idle. The interval must stay below
+/// `ELAPSED_MAX`, because any longer gap between two readings is not counted in full.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// Time after which the proposer abandons an undecided proposal.
+/// How long the proposer waits for a proposal to be committed before it gives up.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Time without a decision after which the proposer sends a proposal again.
+/// How long the proposer waits for a proposal to be committed before it resends the proposal.
 const AGAIN_AFTER: Duration = Duration::from_secs(2);
-/// Pause after the leader has refused proposals or has not answered.
+/// Delay before retrying after the leader has rejected proposals or failed to respond.
 const PAUSE: Duration = Duration::from_millis(30);
-/// Time limit for the leader to decide another node's proposals.
+/// Timeout for the leader to commit the proposals that this node has forwarded to it.
 const FORWARD_MAX: Duration = Duration::from_secs(2);
 
-/// Raft id of the leader, and its term.
+/// The leader's raft id and term.
 type Leadership = (u64, u64);
 
 struct Item {
     proposal: Proposal,
-    /// Time at which the node's loop first made the proposal.
+    /// When the node's main loop first submitted the proposal.
     since: Instant,
     until: Instant,
     /// Time at which the proposal was last sent to a leader.
     told: Option<Instant>,
-    /// Whether the proposal might be in the log, or might still reach it.
+    /// True if a leader might have received the proposal, so that the proposal could end up in the
+    /// Raft log.
     perhaps: bool,
 }
 
 impl Item {
-    /// Returns whether the log accepts the proposal even if too many disks are full.
+    /// Returns whether the cluster accepts this proposal even when too many nodes have full disks.
     const fn passes(&self) -> bool {
         self.proposal.command.passes_full_disks()
     }
 
-    /// Returns the error that the node's loop receives when the proposal is abandoned. The error is
-    /// `Unknown` if the log might still decide the proposal.
+    /// Returns the error to report to the node's main loop when the proposal is abandoned. The
+    /// error is `Unknown` if the proposal might have been committed or might be committed later.
     const fn verdict(&self, why: ProposalError) -> ProposalError {
         if self.perhaps { ProposalError::Unknown } else { why }
     }
@@ -82,16 +85,17 @@ pub(crate) struct Proposer<W: World> {
     pub(crate) measured: Arc<Proposals>,
 }
 
-/// The outstanding proposals, in the order in which the node's loop made them.
+/// The outstanding proposals, in the order in which the node's main loop submitted them.
 #[derive(Default)]
 struct Outstanding {
     items: BTreeMap<u64, Item>,
     numbers: BTreeMap<RequestId, u64>,
     last: u64,
-    /// The leader to which the last proposal was sent, and the number of that proposal.
+    /// Records how far sending has progressed. The tuple holds the leader and the sequence number
+    /// of the last proposal sent to it.
     told_upto: Option<(Leadership, u64)>,
-    /// Whether this node still waits for the answer to a [`Lot`] of proposals that it sent to
-    /// another node. The proposer sends only one [`Lot`] to another node at a time.
+    /// True while this node waits for the leader's response to a forwarded batch of proposals (a
+    /// [`Lot`]). The node forwards only one batch to the leader at a time.
     forwarding: bool,
     paused_until: Option<Instant>,
 }
@@ -100,7 +104,7 @@ impl Outstanding {
     fn push(&mut self, proposal: Proposal, now: Instant) {
         let until = now + PATIENCE;
         self.last += 1;
-        // A proposal with this request id is already outstanding, so only extend its time limit.
+        // A proposal with this request id is already outstanding, so just extend its deadline.
         if let Some(number) = self.numbers.get(&proposal.request)
             && let Some(item) = self.items.get_mut(number)
         {
@@ -112,8 +116,8 @@ impl Outstanding {
         self.items.insert(self.last, item);
     }
 
-    /// Removes a proposal that was decided or withdrawn. Returns the time at which the node's loop
-    /// first made the proposal.
+    /// Removes a proposal that has been committed or withdrawn. Returns the time at which the
+    /// node's main loop first submitted the proposal.
     fn settled(&mut self, request: RequestId) -> Option<Instant> {
         let number = self.numbers.remove(&request)?;
         self.items.remove(&number).map(|item| item.since)
@@ -125,21 +129,23 @@ impl Outstanding {
         Some(item)
     }
 
-    /// Marks proposals as possibly written to the log.
+    /// Marks the proposals in the range `first..=last` as possibly written to the Raft log. Call
+    /// this method when the proposals are handed to a leader.
     fn may_be_written(&mut self, (first, last): (u64, u64)) {
         self.items.range_mut(first..=last).for_each(|(_, item)| item.perhaps = true);
     }
 
-    /// Marks the proposal with the number `first` and all later ones, so that they are sent again.
+    /// Schedules the proposal with sequence number `first`, and all later proposals, to be resent.
     fn untell_from(&mut self, first: u64) {
         if let Some((_, upto)) = &mut self.told_upto {
             *upto = (*upto).min(first.saturating_sub(1));
         }
     }
 
-    /// Returns the next proposals for this leader, as many as fit into one log entry, and marks
-    /// them as sent. If the oldest proposal has waited longer than [`AGAIN_AFTER`], sends all
-    /// proposals again, beginning with the oldest.
+    /// Returns the next batch of proposals to send to the leader, and marks them as sent. A batch
+    /// contains as many proposals as fit into one log entry. If the oldest proposal was sent at
+    /// least [`AGAIN_AFTER`] ago, all outstanding proposals are due to be resent, starting with the
+    /// oldest.
     fn take_lot(&mut self, leadership: Leadership, now: Instant) -> Option<Lot> {
         let stale =
             |(_, item): (_, &Item)| item.told.is_some_and(|told| now.since(told) >= AGAIN_AFTER);
@@ -169,19 +175,21 @@ impl Outstanding {
         Some(lot)
     }
 
-    /// Returns the time at which the oldest proposal must be sent again or abandoned. The oldest
-    /// proposal always has the earliest deadline.
+    /// Returns the time at which the oldest proposal must be resent or abandoned. This function
+    /// checks only the oldest proposal, which normally has the earliest deadline. A newer proposal
+    /// can expire first only if the oldest was submitted again, which extends its deadline.
     ///
-    /// * `can_tell`: whether proposals can be sent to the leader now. If proposals cannot be sent
-    ///   now, the function ignores the time at which a proposal must be sent again. A deadline in
-    ///   the past would cause a busy loop. The proposer wakes up as soon as it can send proposals.
+    /// * `can_tell`: whether this node can currently send proposals to the leader. While this node
+    ///   cannot send, this function ignores the resend timer. Otherwise the resend timer would stay
+    ///   expired, and the proposer task would spin in a busy loop. When sending becomes possible
+    ///   again, the proposer task wakes up and performs any overdue resend.
     fn next_deadline(&self, can_tell: bool) -> Option<Instant> {
         let (_, oldest) = self.items.iter().next()?;
         let again = oldest.told.filter(|_| can_tell).map(|told| told + AGAIN_AFTER);
         [Some(oldest.until), again, self.paused_until].into_iter().flatten().min()
     }
 
-    /// Removes and returns the oldest proposal if its time limit has passed.
+    /// Removes and returns the oldest proposal if its deadline has passed.
     fn take_late(&mut self, now: Instant) -> Option<Item> {
         let (number, _) = self.items.iter().next().filter(|(_, item)| item.until <= now)?;
         let number = *number;
@@ -229,7 +237,7 @@ impl<W: World> Proposer<W> {
         }
     }
 
-    /// Whether proposals can be sent to the leader now.
+    /// Returns whether proposals can be sent to the leader now.
     fn can_tell(&self, outstanding: &Outstanding) -> bool {
         let status = self.consensus.status();
         let free = |leader| leader == status.id || !outstanding.forwarding;
@@ -280,8 +288,10 @@ impl<W: World> Proposer<W> {
                 outstanding.paused_until = Some(self.world.now().instant + PAUSE);
             }
             Err(Refused::For(why)) => {
-                // Another proposal in the same log entry may have caused the refusal. Repeat the
-                // proposals that the log accepts even if disks are full.
+                // The leader rejects a whole batch if it rejects one proposal in it. The cluster
+                // accepts some proposals, such as deletions, even when disks are full. After a
+                // disk-full error, keep those proposals and resend them. Report the error for all
+                // other proposals in the rejected batch.
                 let stays = |item: &Item| why == ProposalError::DiskFull && item.passes();
                 self.fail_some(outstanding, why, |number, item| {
                     (first..=last).contains(&number) && !stays(item)
@@ -320,7 +330,8 @@ impl<W: World> Proposer<W> {
             return;
         }
         if !outstanding.items.is_empty() && self.consensus.lacks_room() {
-            // Proposals that were sent earlier may already be in the log.
+            // When disk space is low, a proposal is rejected only if it has never been sent to a
+            // leader. A proposal that has been sent might already be in the Raft log.
             let refused = |_, item: &Item| item.told.is_none() && !item.passes();
             self.fail_some(outstanding, ProposalError::DiskFull, refused);
         }
@@ -353,7 +364,7 @@ impl<W: World> Proposer<W> {
         self.fail_some(outstanding, why, |_, _| true);
     }
 
-    /// Abandons the proposals that `which` selects by number and content.
+    /// Abandons the proposals for which the predicate `which` returns true.
     fn fail_some(
         &self,
         outstanding: &mut Outstanding,
@@ -367,7 +378,8 @@ impl<W: World> Proposer<W> {
         }
     }
 
-    /// Appends proposals to this node's log as one entry, which also contains the current time.
+    /// Appends one entry to this node's Raft log. The entry contains the proposals and the current
+    /// time.
     async fn append(
         &self,
         proposals: Vec<Proposal>,
@@ -385,15 +397,17 @@ impl<W: World> Proposer<W> {
             true => self.consensus.submit_despite_full_disks(command).await?,
             false => self.consensus.submit(command).await?,
         };
-        // The accepted entry contains the elapsed time, so the measurement starts again at zero. If
-        // the log refuses an entry, its elapsed time must be part of the next entry.
+        // The new log entry records the time elapsed since the previous entry. Start counting from
+        // zero again. A failed append skips this reset, so the next log entry also covers the time
+        // elapsed so far.
         clock.passed = Duration::ZERO;
         Ok(pending)
     }
 
-    /// Waits in the background until a log entry is committed, while further entries are proposed.
-    /// The function reports only failures. The node learns of a decision when it applies the log
-    /// entry.
+    /// Waits in a background task for a log entry to be committed. Meanwhile, the proposer can
+    /// submit more entries. The spawned task notifies the proposer if the commit fails, but does
+    /// nothing if the commit succeeds. The node learns of a successful commit when it applies the
+    /// log entry.
     fn follow(&self, pending: Pending<W::Runtime>, first: u64, last: u64) {
         let own = self.own.clone();
         detach::<W::Runtime>(async move {
@@ -427,8 +441,9 @@ impl<W: World> Proposer<W> {
     }
 }
 
-/// Answers another node when the proposals that it forwarded are decided or refused. The other node
-/// sends its next proposals only after this answer, so that all proposals keep their order.
+/// Waits until a batch of forwarded proposals has been committed or rejected, and then responds to
+/// the node that forwarded the batch. The forwarding node waits for this response before it sends
+/// its next batch, so that its proposals stay in order.
 fn answer_when_decided<W: World>(pending: Pending<W::Runtime>, answer: OnceTx<W::Runtime, Answer>) {
     detach::<W::Runtime>(async move {
         let said = match pending.await {
@@ -439,11 +454,11 @@ fn answer_when_decided<W: World>(pending: Pending<W::Runtime>, answer: OnceTx<W:
     });
 }
 
-/// Measures the time since this node last appended a log entry. The node writes the measured time
-/// into its next log entry.
+/// Measures the time since this node last appended a log entry. Each new log entry records how much
+/// time has passed since the previous entry.
 struct Stamp {
-    /// Time at which the clock was last read. `term` is the Raft term in which the clock was last
-    /// read.
+    /// The last reading of the monotonic clock. The `term` field holds the Raft term at the time of
+    /// the last clock reading.
     at: Instant,
     term: u64,
     passed: Duration,
@@ -454,8 +469,9 @@ impl Stamp {
         Self { at, term, passed: Duration::ZERO }
     }
 
-    /// Adds the time since the last reading of the clock to `passed`. In a new Raft term the
-    /// measurement starts again, because the former leader has counted the earlier time.
+    /// Adds the time elapsed since the last call to the running total in the `passed` field. The
+    /// running total is reset to zero in each new Raft term. A previous leader might already have
+    /// added the same period to the cluster's elapsed time, and no period must count twice.
     fn look(&mut self, now: Instant, term: u64) {
         if self.term != term {
             *self = Self::new(now, term);

@@ -1,9 +1,10 @@
 //! Finds out whether the cluster has a quorum, and reports the result to the node.
 //!
-//! A node can know a leader although the cluster has no quorum. A leader that has lost its quorum
-//! still sends heartbeats for a while. A follower that is cut off still remembers its last leader.
-//! To find out whether there is a quorum, the node sends a ReadIndex request to the leader. The
-//! leader answers only after a majority has confirmed its leadership.
+//! A node might believe that there is a leader even though the cluster has no quorum. A leader that
+//! has lost its quorum still sends heartbeats for a while. A follower that is isolated by a network
+//! partition still remembers its last leader. To find out whether there is a quorum, the node sends
+//! a ReadIndex request to the leader. The leader answers only after a majority has confirmed its
+//! leadership.
 
 use clock::Duration;
 use node::Input;
@@ -19,14 +20,15 @@ use crate::world::World;
 
 /// Time limit for the leader and a quorum to answer a ReadIndex request.
 const QUORUM_MAX: Duration = Duration::from_secs(2);
-/// Interval at which a node checks for a quorum if nothing has changed.
+/// Interval between two routine quorum checks. A change of leader, or of the Raft log's status,
+/// triggers a check immediately.
 const ASK_EVERY: Duration = Duration::from_secs(1);
-/// Pause before a node checks the quorum again after it got no answer.
+/// Delay before a node retries a quorum check that got no response.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
 
-/// Returns the log index for a consistent read (Raft's ReadIndex). A node that has applied the log
-/// up to this index knows everything that is committed now. The function asks the leader, which can
-/// be this node or another node. Returns `None` if there is no quorum.
+/// Returns the log index for a consistent read (Raft's ReadIndex). Every entry that was committed
+/// before this call has an index at or below the returned index. The read index comes from the
+/// leader, which can be this node or another node. Returns `None` if there is no quorum.
 pub(crate) async fn read_index<W: World>(
     consensus: &ConsensusOf<W>,
     peers: &Peers<W>,
@@ -46,8 +48,9 @@ pub(crate) async fn read_index<W: World>(
     W::Runtime::timeout(QUORUM_MAX, asked).await.ok().flatten()
 }
 
-/// Informs the node when the quorum, the leader or the free space on the node's disk changes. Ends
-/// the node when its replicated log has stopped.
+/// Notifies the node of changes in quorum availability and in the leader. The node is also notified
+/// when the cluster starts or stops rejecting writes for lack of disk space. Shuts the node down
+/// with an error if its Raft log has stopped permanently.
 pub(crate) async fn watch<W: World>(
     consensus: ConsensusOf<W>,
     peers: Peers<W>,
@@ -76,8 +79,8 @@ pub(crate) async fn watch<W: World>(
             let (available, disk_full, leader) = standing;
             local.push(Local::Input(Input::Quorum { available, disk_full, leader }));
         }
-        // The node checks the quorum and the disk space regularly, because no event reports when
-        // they change.
+        // No event signals a lost quorum or a change in disk space, so check for these conditions
+        // periodically.
         let pause = if quorum || now.leader.is_none() { ASK_EVERY } else { ASK_AGAIN };
         let (leader, standing) = (now.leader, now.standing);
         let changed =

@@ -1,15 +1,16 @@
 //! The replicated log: openraft, connected to this node's storage and to a state machine.
 //!
-//! * [`Consensus`] is the interface of the log: it accepts proposals, reports the state of the log,
-//!   and shuts the log down. After a full disk has stopped openraft, [`Consensus`] starts openraft
-//!   again inside the running process.
+//! * [`Consensus`] is the interface to the Raft log: it accepts proposals, reports the log's
+//!   status, and shuts the log down. If a full disk stops openraft, [`Consensus`] restarts openraft
+//!   without restarting the process.
 //! * [`Machine`] is the state machine, which applies the log entries. [`machine::link`] creates a
-//!   [`Machine`] that sends the log entries through a channel to the node's loop.
-//! * The log is stored in [`crate::storage`], and a limited number of its latest entries is also
-//!   kept in memory.
+//!   proxy that implements [`Machine`]. The proxy sends the log entries over a channel to the
+//!   node's event loop, which applies them.
+//! * The Raft log is stored in [`crate::storage`], and a limited number of the latest entries are
+//!   also cached in memory.
 //!
-//! Only this module, `message::raft` and `autopsy` use openraft. The version of openraft is
-//! pinned.
+//! Outside this module, openraft is used only by `message::raft` and by the test helper module
+//! `autopsy`. The version of openraft is pinned.
 
 mod cache;
 mod consensus;
@@ -41,7 +42,7 @@ pub use crate::message::local::{Content, Entry};
 pub use crate::message::raft::types::{Payload, TypeConfig};
 use crate::world::World;
 
-/// The type of the replicated log of a node that runs in the [`World`] `W`.
+/// The `Consensus` type, with its type parameters filled in for a given [`World`].
 pub(crate) type ConsensusOf<W> =
     Consensus<<W as World>::Runtime, <W as World>::Disk, machine::Link<<W as World>::Runtime>>;
 

@@ -1,11 +1,13 @@
-//! Reports whether a node is ready. For a node that is not ready, the report has the reason and
+//! Reports whether a node is ready. If a node is not ready, the report includes the reason and
 //! advice for the operator.
 //!
-//! A node that has left its cluster, or was removed from it, continues to run alone with an empty
-//! storage. A node that has left its cluster still answers calls, but it knows no gateway and no
-//! device. Frames that a load balancer sends to a node without devices would be lost. A node that
-//! has left its cluster is not ready until it joins a cluster again. The node also becomes ready
-//! when its operator declares it a cluster of its own, or registers a gateway or a device on it.
+//! A node that has left its cluster, or was removed from it, keeps running as a single node with
+//! empty storage. A node that has left its cluster still responds to API calls, but has no
+//! registered gateways or devices. The node would discard every uplink as coming from an unknown
+//! device, so a load balancer must not send it traffic. Until it joins a cluster again, a node that
+//! has left reports that it is not ready. The node also becomes ready if the operator decides to
+//! use it as a single-node cluster. The operator makes the node ready by running
+//! `tern cluster standalone`, or by registering a gateway or a device.
 
 use std::sync::atomic::Ordering;
 
@@ -20,14 +22,15 @@ use crate::peer::Peers;
 use crate::room::Disks;
 use crate::world::{Kept, World};
 
-/// The reason why a node is not ready after it has left its cluster or was removed from it.
+/// The "not ready" message of a node that has left its cluster or has been removed.
 pub(crate) const LEFT: &str = "this node has left its cluster, or was removed from it, and serves \
      nobody: it knows no gateway and no device; let it join a cluster with `tern cluster join \
      NAME@HOST` or `tern discovery enable`, or make it a cluster of its own with `tern cluster \
      standalone`";
-/// The answer to the command `cluster standalone`.
+/// The response to a successful `tern cluster standalone` command.
 pub(crate) const STANDALONE: &str = "This node is a cluster of its own now and ready.";
-/// The answer to the command `cluster standalone` on a node that has not left its cluster.
+/// The response to `tern cluster standalone` on a node that is still in its cluster. The command
+/// only affects nodes that have left.
 pub(crate) const IS_MEMBER: &str = "This node has not left its cluster: nothing to do.";
 
 /// Returns the reason why a node in this state is not ready, and advice for the operator. The text
@@ -65,8 +68,10 @@ pub const fn reason(state: NodeState) -> &'static str {
 }
 
 impl<W: World> Office<W> {
-    /// Whether this node has left its cluster and is still unused. An unused node has no gateway,
-    /// no device and no other member, and its operator has not declared it a cluster of its own.
+    /// Returns whether this node is out of service after leaving its cluster. After leaving its
+    /// cluster, a node becomes ready again as soon as it is back in use. It is in use if it has a
+    /// registered gateway or device, or has formed a cluster with other nodes. Running
+    /// `tern cluster standalone` also makes the node ready.
     async fn is_left(&self) -> bool {
         if !self.has_left() {
             return false;
@@ -82,9 +87,10 @@ impl<W: World> Office<W> {
         is_idle
     }
 
-    /// Returns the reason why this node is not ready: see [`reason`]. If disks are full, the text
-    /// names the members with full disks. If another cluster serves the same devices, the text
-    /// names one of its nodes.
+    /// Returns the reason why this node is not ready: see [`reason`]. If the node is not ready
+    /// because disks are full, the text names the members with full disks. If a second cluster is
+    /// serving the same devices, a warning about that cluster takes priority over any other reason.
+    /// The warning names a node of the second cluster.
     fn reason(&self, peers: &Peers<W>, state: NodeState) -> String {
         if let Some(warning) = self.kin.warning() {
             return warning;
@@ -94,14 +100,15 @@ impl<W: World> Office<W> {
         named.unwrap_or_else(|| reason(state).to_owned())
     }
 
-    /// Corrects the node's state in an answer of the API, because [`node::Node`] does not know
-    /// everything about it.
+    /// Updates the readiness status in an API response with facts that only the I/O layer knows.
+    /// For example, [`node::Node`] reports "ready" even after the node has left its cluster. This
+    /// method corrects the status to "not ready".
     #[expect(clippy::wildcard_enum_match_arm, reason = "four answers tell how the node is")]
     pub(crate) async fn corrected(&self, peers: &Peers<W>, outcome: Outcome) -> Outcome {
         match outcome {
             Outcome::Health(mut health) => {
-                // Every start of a node must be recorded in the log. On a full disk, the node
-                // therefore cannot finish its start.
+                // Every boot of a node must be recorded in the Raft log. A node with a full disk
+                // therefore cannot finish booting.
                 if health.state == NodeState::Starting && !self.consensus.has_room() {
                     health.state = NodeState::DiskFull;
                 }
@@ -144,7 +151,7 @@ impl<W: World> Office<W> {
         self.left.load(Ordering::Relaxed)
     }
 
-    /// Makes this node a separate cluster with a single member, as its operator asks.
+    /// Handles `tern cluster standalone`, which makes this node an independent single-node cluster.
     pub(crate) fn stand_alone(&self, peers: &Peers<W>) -> CallReply {
         let name = peers.hello().name;
         if peers.hello().joining {

@@ -1,7 +1,8 @@
-//! Reads the replicated state and the voters from a storage, without starting Raft.
+//! Reads the replicated state and the set of voters from a node's storage, without starting Raft.
 //!
-//! A node reads its own storage when it starts. A running node also answers members that may have
-//! lost a part of the log: see [`crate::doubt`].
+//! A booting node uses this module to read its own storage. A member that might have lost log
+//! entries asks the other members how far their logs extend: see [`crate::doubt`]. This module also
+//! responds when another member asks how far this node's log extends.
 
 use std::collections::BTreeSet;
 
@@ -22,19 +23,21 @@ use crate::reach::reach_of;
 use crate::storage::{Batch, Database, Meta, StorageError};
 use crate::world::World;
 
-/// Number of bytes of the log that are read at once.
+/// Number of bytes to read from the Raft log at a time.
 const READ_BYTES: usize = 4 << 20;
 
-/// The content of a storage on which Raft is not running.
+/// The result of reading a node's storage directly, without starting Raft.
 pub(crate) struct Recalled {
     pub(crate) reach: Reach,
     /// Raft ids of the voters after the last membership change in the log.
     pub(crate) voters: BTreeSet<u64>,
-    /// The state after the last log entry, even if that entry is not committed.
+    /// The state that results from replaying the whole stored log. The replay includes entries that
+    /// might not have been committed.
     pub(crate) state: State,
 }
 
-/// Reads the snapshot and all later log entries. Reading them takes as long as a start of the node.
+/// Rebuilds the replicated state from the stored snapshot and all later log entries. Rebuilding the
+/// state takes as long as booting the node.
 ///
 /// * Errors: the same as for [`reach_of`].
 pub(crate) fn recall(database: &Database) -> Result<Recalled, StorageError> {
@@ -56,7 +59,8 @@ pub(crate) fn recall(database: &Database) -> Result<Recalled, StorageError> {
                 EntryPayload::Blank => {}
                 EntryPayload::Membership(members) => voters = members.voter_ids().collect(),
                 EntryPayload::Normal(Payload(command)) => {
-                    // If an entry cannot be applied, the node stops later and reports the reason.
+                    // Ignore an entry that cannot be applied. When Raft later tries to apply the
+                    // same entry, the node stops with an error.
                     if let Ok(entry) = store::decode_entry(&command) {
                         state.apply(index, &entry).ok();
                     }
@@ -68,12 +72,14 @@ pub(crate) fn recall(database: &Database) -> Result<Recalled, StorageError> {
 }
 
 impl<W: World> Office<W> {
-    /// Answers a member that may have lost a part of the log.
+    /// Handles a request for this node's last log position. A member sends this request when it
+    /// suspects that it has lost log entries.
     pub(crate) async fn recall(&self, peers: &Peers<W>, caller: &Caller) -> Answer {
         let not_ready = Answer::No(Denial::NotReady);
         let Ok(reach) = reach_of(self.disk.database()) else { return not_ready };
-        // After the empty batch, all data that this function has read is durable. The asking node
-        // relies on the answer even if this node loses its power.
+        // The reported term and log position must be durable, so force an fsync by committing an
+        // empty batch. The requesting node relies on the reported log position, so a power failure
+        // must not roll that position back.
         if self.disk.commit(Batch::new()).await.is_err() {
             return not_ready;
         }

@@ -1,9 +1,11 @@
-//! Lets a node continue alone after its cluster has permanently lost its majority.
+//! Recovers a cluster that has permanently lost its majority. One surviving node continues alone.
 //!
-//! The node keeps its data, but starts a new cluster. If the lost nodes return, they continue with
-//! the downlink counter values of the old cluster. The new cluster therefore skips many downlink
-//! counter values ([`State::renew`]). The node must restart to change its cluster. Before the
-//! restart, the node stores its intention, so a crash at any moment does no harm.
+//! The surviving node keeps its data, but founds a new cluster. The other members are presumed
+//! lost, but they might come back and keep sending downlinks with the old cluster's frame counters.
+//! To avoid reusing a downlink frame counter, the new cluster advances the counters by a large
+//! margin ([`State::renew`]). The surviving node must restart to switch to the new cluster. The
+//! operator's request to recover is saved on disk before the restart. If the node crashes while
+//! switching clusters, it simply tries again at the next boot.
 
 use std::sync::Arc;
 
@@ -27,23 +29,24 @@ use crate::rows;
 use crate::storage::{Batch, Database, Op, StorageError};
 use crate::world::{Kept, World};
 
-/// Time limit for another node to report its last log entry.
+/// Timeout for asking another node for its last log entry.
 const ASK_MAX: Duration = Duration::from_secs(3);
-/// Number of log bytes that are read in one step.
+/// Number of bytes to read from the Raft log at a time.
 const LOG_BYTES: usize = 4 << 20;
-/// Number of event rows that are read in one step.
+/// Number of event rows to read at a time.
 const ROWS: usize = 2_000;
-/// Maximum number of recent event rows from which the traffic of devices is counted. Reading so
-/// many rows takes a few seconds.
+/// Maximum number of recent event rows that are scanned to estimate each device's traffic. Scanning
+/// a million event rows takes a few seconds.
 const ROWS_COUNTED: u64 = 1_000_000;
-/// The refusal text if the cluster can still decide.
+/// The error that `tern cluster recover` reports if the cluster still has a majority.
 const HAS_MAJORITY: &str = "this cluster has a majority, so there is nothing to recover; `tern \
                             cluster remove NAME` takes out a node that is lost";
-/// The answer to the operator when the node begins to recover.
+/// The response that the operator sees when the node starts the recovery.
 const RECOVERING: &str = "This node goes on alone, as a new cluster with the data that it has.";
 
-/// Reads the state from a storage, including all log entries. Each entry counts, because the lost
-/// majority may have committed it.
+/// Rebuilds the replicated state from the stored snapshot and all later log entries. This function
+/// applies every stored entry, even if this node never learned whether the entry was committed. The
+/// members that were lost might have committed an entry without this node finding out.
 async fn replay<D: Disk>(disk: &D) -> Result<State, StorageError> {
     let database = disk.database();
     let StoredState { through, mut state } = autopsy::snapshot_of(database)?;
@@ -81,7 +84,7 @@ fn put_rows(batch: &mut Batch, rows: &[store::EventRow]) {
     }
 }
 
-/// Counts the uplinks of each device in the newest event rows.
+/// Reads the most recent part of the event log, and counts how many uplinks each device has sent.
 fn usage_of(database: &Database, state: &State) -> Result<Usage, StorageError> {
     let mut usage = Usage::default();
     let mut from = state.first_event().max(state.next_event().saturating_sub(ROWS_COUNTED));
@@ -89,13 +92,16 @@ fn usage_of(database: &Database, state: &State) -> Result<Usage, StorageError> {
         let rows = database.event_rows(from, ROWS)?;
         let Some((last, _)) = rows.last() else { return Ok(usage) };
         from = last + 1;
-        // An unreadable row only lowers the counted traffic.
+        // Skip rows that cannot be decoded. The only harm of skipping an unreadable event is that a
+        // device's uplink count comes out too low.
         let readable = rows.iter().filter_map(|(_, row)| store::decode_event_row(row).ok());
         readable.for_each(|row| usage.note(&row));
     }
 }
 
-/// Moves the node's storage to a new cluster if the node has begun a recovery.
+/// Performs the recovery that `tern cluster recover` requested before the node restarted. The
+/// recovery turns this node's stored data into a new single-node cluster. Does nothing unless the
+/// operator has run `tern cluster recover`.
 ///
 /// * Errors: the storage cannot be read or written.
 pub(crate) async fn carry_out<W: World>(world: &W, disk: &W::Disk) -> Result<(), FormError> {
@@ -133,16 +139,17 @@ pub(crate) async fn carry_out<W: World>(world: &W, disk: &W::Disk) -> Result<(),
     Ok(())
 }
 
-/// A reachable node that was a member of the lost cluster.
+/// The result of contacting another member after the cluster has lost its majority.
 enum Other {
-    /// The node is still a member. The value contains the term and index of its last log entry.
+    /// The other node still belongs to the same cluster as this node. The field contains the term
+    /// and index of the node's last log entry.
     Survivor(Option<(u64, u64)>),
     /// The node now belongs to the cluster with this id.
     Elsewhere(Id),
 }
 
-/// Asks another node of the lost cluster for its last log entry. Returns `None` if the node cannot
-/// be reached.
+/// Asks another member for the position of its last log entry. Returns `None` if the node cannot be
+/// reached.
 async fn look_at<W: World>(peers: &Peers<W>, contact: &Contact, ask: &Ask) -> Option<Other> {
     let dialled = peers.dial(&contact.address, Some(contact.key)).await.ok()?;
     let cluster = dialled.hello.cluster?;
@@ -158,8 +165,9 @@ async fn look_at<W: World>(peers: &Peers<W>, contact: &Contact, ask: &Ask) -> Op
 impl<W: World> Registrar<W> {
     /// Starts the recovery of this node after its cluster has lost its majority.
     ///
-    /// * Errors: the cluster still has a majority, another node has a longer log, or this node's
-    ///   data is too old. The error text says what the operator can do instead.
+    /// * Errors: recovery is unnecessary, because the cluster still has a majority. Recovery is
+    ///   also refused if another node has a longer log, or if this node's data is too old. The
+    ///   error text says what the operator can do instead.
     pub(crate) async fn recover(&self, office: &Arc<Office<W>>, end_sessions: bool) -> CallReply {
         self.may_recover(office, end_sessions).await.map_err(ApiError::Conflict)?;
         let intent = Intent::Recover { from: office.identity.cluster, end_sessions };

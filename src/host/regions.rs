@@ -1,10 +1,11 @@
 //! Warns operators if two members have different `region` settings.
 //!
-//! Different regions do not affect frames, because each node handles a device in the region of its
-//! profile. The nodes of a cluster can have different regions on purpose, so no node is refused
-//! because of its region. A new device profile without a region gets the region of the node that
-//! receives the API call. If the cluster is behind a load balancer, any node can receive the API
-//! call. If the regions differ, both nodes warn their operators.
+//! A node's `region` setting has no effect on frame handling, because every node uses the region in
+//! the device's profile. The members' regions might differ on purpose, so a node is never rejected
+//! because of its region. However, a device profile that is created without a region inherits the
+//! region of the node that handles the API call. Behind a load balancer, the operator cannot
+//! predict which node will handle an API call. When two nodes have different regions, each of them
+//! warns the operator.
 
 use crate::peer::Peers;
 use crate::peer::link::Line;
@@ -12,7 +13,7 @@ use crate::runtime::WatchReceiver;
 use crate::world::World;
 
 /// Returns a warning if the member's region differs from the region of this node. Returns `None` if
-/// one of the regions is unknown.
+/// either region is unknown.
 fn differs<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<String> {
     let own = peers.hello();
     let link = peers.link(raft_id)?;
@@ -29,13 +30,13 @@ fn differs<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<String> {
     })
 }
 
-/// Returns the warnings about all members, for an operator.
+/// Returns a warning for each member whose region differs from this node's region.
 pub(crate) fn advice<W: World>(peers: &Peers<W>) -> Vec<String> {
     let members = peers.contacts().into_iter().map(|one| one.raft_id);
     members.filter_map(|id| differs(peers, id)).collect()
 }
 
-/// Logs the warning about the region of a member as soon as a link to the member is connected.
+/// Logs a warning if a newly connected member has a different region than this node.
 pub(crate) fn note<W: World>(peers: &Peers<W>, raft_id: u64) {
     if let Some(why) = differs(peers, raft_id) {
         peers.note(format!("region of {raft_id}"), |_| tracing::warn!("{why}"));

@@ -1,5 +1,6 @@
-//! Writes a renewed state into a storage, as the first snapshot of a new cluster. The state comes
-//! from a backup, or from a node whose cluster has lost its majority.
+//! Creates a new cluster from an old cluster's state, by storing that state as the new cluster's
+//! first snapshot. This module is used to restore a backup, and to recover a node whose cluster has
+//! lost its majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,29 +18,33 @@ use crate::message::raft::types::{Members, SnapshotMeta};
 use crate::rows;
 use crate::storage::{Batch, Database, Meta, Op, StorageError};
 
-/// The batches that move a storage to the cluster of a renewed state.
+/// Yields the disk writes that set up a new cluster with an old cluster's data.
 ///
-/// The batches must be written in order. Only the last batch changes the cluster of the storage.
-/// After a crash before the last batch, the storage still belongs to the old cluster. The storage
-/// keeps its event rows and the frames that wait for the log. It loses its log, its snapshot and
-/// its other cursors.
+/// Each item is a write batch, and the batches must be written in order. The last write batch
+/// atomically switches the node to the new cluster. A crash before the final write leaves the node
+/// in its original cluster. The new cluster takes over the old cluster's event log, and any
+/// uncommitted uplinks that are buffered on disk. The old Raft log and the old snapshot are
+/// discarded. The records in the `cursors` table are deleted too. Only the buffered uplinks in that
+/// table are kept.
 pub struct Beginning {
     pieces: SnapshotReader,
     generation: u64,
     chunks: u32,
     bytes: u64,
-    /// Position of the last log entry that the renewed state replaces.
+    /// The Raft log position (term and index) at which the new cluster's first snapshot is taken.
     last: Position,
     identity: Option<Identity>,
     cursors: Vec<Op>,
-    /// The batch that deletes the snapshot pieces of an interrupted attempt.
+    /// A write batch that deletes leftover snapshot chunks. An interrupted restore or recovery can
+    /// leave chunks on disk.
     sweep: Option<Batch>,
 }
 
 impl Beginning {
-    /// Prepares the batches for a renewed state.
+    /// Prepares the write batches that store `state` as the first snapshot of a new cluster.
     ///
-    /// * `state`: the state after a call of [`State::renew`].
+    /// * `state`: the replicated state, which the caller must already have prepared for the new
+    ///   cluster by calling [`State::renew`].
     /// * Errors: the storage cannot be read, or the state belongs to no cluster.
     pub fn new(database: &Database, state: &State) -> Result<Self, StorageError> {
         let current = database.meta(Meta::Snapshot)?;
@@ -79,7 +84,8 @@ impl Beginning {
         })
     }
 
-    /// Returns the batch that changes the cluster of the storage.
+    /// Returns the last write batch. This batch stores the node's new identity, and so switches the
+    /// node to the new cluster.
     fn turn(&mut self, identity: &Identity) -> Batch {
         let last = self.last.build();
         let (node, alone) = (identity.raft_id, vec![identity.founders.clone()]);
@@ -106,8 +112,10 @@ impl Beginning {
     }
 }
 
-/// Returns the operations that drop all cursors, except for the frames that wait for the log. The
-/// frames of the storage's cluster then belong to the new cluster.
+/// Returns the operations that prepare the `cursors` table for the new cluster. Uplinks that are
+/// waiting to be committed are kept, and all other records are deleted. Buffered uplinks are keyed
+/// by cluster id. Each buffered uplink is therefore stored again under the new cluster's id, so
+/// that the new cluster can find it.
 fn moved_cursors(database: &Database, new: Id) -> Result<Vec<Op>, StorageError> {
     let old = Identity::read(database)?.map(|identity| [KEPT, &identity.cluster.0].concat());
     let mut ops = Vec::new();
@@ -150,7 +158,7 @@ mod tests {
     use crate::message::peer::Contact;
     use crate::storage::torn::TornDisk;
 
-    /// Returns the state of a new cluster whose first node has the raft id 3.
+    /// Returns the state of a new cluster whose first node has Raft id 3.
     fn state() -> State {
         let mut state = State::new();
         let user = store::model::User {

@@ -1,4 +1,4 @@
-//! Tells operators which members have full disks, and how they can free space.
+//! Tells operators which members have full disks, and how to free space.
 //!
 //! Each member reports whether its disk is full: see [`crate::message::peer::Vitals`].
 
@@ -8,18 +8,19 @@ use crate::peer::Peers;
 use crate::raft::ConsensusOf;
 use crate::world::World;
 
-/// The disks of all members, as far as this node knows them.
+/// The disk status of the cluster members, as seen by this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Disks {
-    /// Whether each member's disk is full. The map's keys are the names of the members. Members
-    /// that do not answer are missing.
+    /// Whether each member's disk is full. The map's keys are the names of the members. The map
+    /// omits members that are not responding.
     pub(crate) full: BTreeMap<String, bool>,
-    /// Whether the log refuses changes because too many disks are full.
+    /// Whether the cluster rejects changes because too few voters have free disk space.
     pub(crate) stop_the_log: bool,
 }
 
 impl Disks {
-    /// Checks this node's disk, and collects the last reports of the other members.
+    /// Checks whether this node's disk is full, and collects the disk status that each other member
+    /// last reported.
     pub(crate) fn look<W: World>(consensus: &ConsensusOf<W>, peers: &Peers<W>) -> Self {
         let lines = peers.lines();
         let others = peers.contacts().into_iter().filter_map(|one| {
@@ -37,7 +38,8 @@ impl Disks {
         self.full.get(name).copied().unwrap_or_default()
     }
 
-    /// Returns advice that names the members with full disks; `None` if no disk is full.
+    /// Returns a message for operators that names the members with full disks, or `None` if no disk
+    /// is full.
     pub(crate) fn advice(&self) -> Option<String> {
         let full = self.full.iter().filter(|(_, full)| **full);
         let names: Vec<&str> = full.map(|(name, _)| name.as_str()).collect();
@@ -55,7 +57,8 @@ impl Disks {
         ))
     }
 
-    /// Logs which disks are full, if the advice has changed since `before`.
+    /// Logs which disks are full, but only if the situation has changed since the previous check.
+    /// `before` is the result of the previous check.
     pub(crate) fn note_change<W: World>(&self, before: &Self, peers: &Peers<W>) {
         match (before.advice(), self.advice()) {
             (before, Some(now)) if before.as_ref() != Some(&now) => {

@@ -1,7 +1,9 @@
-//! Rotates the cluster's cookie when an operator asks for it.
+//! Rotates the cluster cookie (the nodes' shared secret) at an operator's request.
 //!
-//! [`cluster::rotation`] decides the steps, and the [`World`] stores the cookies. A step contains
-//! the new cookie, so it travels only over a link whose other end has proved a member's key.
+//! [`cluster::rotation`] plans the steps for replacing the cluster cookie. Each node saves the old
+//! and the new cookie through its I/O layer (the [`World`] trait). While the cluster cookie is
+//! being replaced, the nodes send each other the new secret in their requests. Requests that carry
+//! the new cluster cookie are therefore sent only to peers that have authenticated as members.
 
 use clock::Duration;
 use cluster::cookie::cookie_from_random;
@@ -19,12 +21,12 @@ use crate::peer::door::UNKNOWN_ASK;
 use crate::runtime::AsyncRuntime;
 use crate::world::World;
 
-/// How long a step waits for a member.
+/// How long to wait for a member's response to each step of rotating the cluster cookie.
 const STEP_MAX: Duration = Duration::from_secs(5);
-/// Pause before a step is sent again.
+/// Delay before retrying a request when a member has not responded.
 const STEP_AGAIN: Duration = Duration::from_millis(50);
 
-/// The reason why a member has not taken a step.
+/// The error for a member that failed to perform one step of a cookie rotation.
 #[derive(Debug, thiserror::Error)]
 enum Missed {
     #[error("it does not answer")]
@@ -35,9 +37,9 @@ enum Missed {
     Refused(String),
 }
 
-/// Lets one member take a step, which may be this node.
+/// Asks one member to perform a step of the cookie rotation. The member can be this node itself.
 ///
-/// * `patience`: how long the step is repeated if the member does not answer.
+/// * `patience`: how long to keep retrying the request if the member does not respond.
 async fn send<W: World>(
     (office, peers): (&Office<W>, &Peers<W>),
     raft_id: u64,
@@ -62,7 +64,8 @@ async fn send<W: World>(
     }
 }
 
-/// Asks all members how far they are. Returns their raft ids and their answers.
+/// Asks every member how far it has progressed in replacing the cluster cookie. Returns the
+/// members' Raft ids and their responses.
 async fn survey<W: World>(
     office: &Office<W>,
     peers: &Peers<W>,
@@ -86,7 +89,7 @@ async fn survey<W: World>(
     Ok(join_all(looks).await.into_iter().unzip())
 }
 
-/// Carries out an operator's order.
+/// Rotates the cluster cookie as the operator has requested.
 pub(crate) async fn rotate<W: World>(
     office: &Office<W>,
     peers: &Peers<W>,
@@ -119,7 +122,8 @@ pub(crate) async fn rotate<W: World>(
     }))
 }
 
-/// Returns advice about this node's cookie for the description of the cluster.
+/// Returns a warning for the cluster status, if one is needed. The warning reports an unfinished
+/// cookie rotation on this node, or an outdated `cluster.cookie` setting.
 pub(crate) async fn advice<W: World>(world: &W) -> Option<String> {
     let report = world.turn_cookie(Step::Look).await.ok()?;
     let text = if report.stage != Stage::Settled {

@@ -1,14 +1,16 @@
-//! Fetches the rows of the event log that are missing on this node's disk. A snapshot contains the
-//! replicated state but no event rows. Without the event rows, the node's MQTT clients would miss
-//! events.
+//! Fills gaps in this node's copy of the event log by fetching the missing events from other
+//! members. Installing a Raft snapshot leaves a gap in the event log, because snapshots do not
+//! contain events. The node needs the missing events in order to deliver them to its MQTT clients.
 //!
-//! The node's loop records which event rows are missing after a snapshot ([`Ledger::jump`]). A task
-//! fetches the missing rows from other members in pieces, except rows that the event log has
-//! already deleted.
+//! After the node installs a snapshot, it calls [`Ledger::jump`] to record the gap. A background
+//! task fetches the missing events from other members in chunks, skipping events that have already
+//! expired.
 //!
-//! The node stores the list of missing rows without an extra fsync. The disk makes batches durable
-//! in order, so the list is durable before any later row. If a crash loses the list, the next start
-//! fetches all rows after the last row on the disk.
+//! The node records on disk which events are missing, but does not fsync that record. A crash might
+//! lose the record of missing events, but the node can still work out what to fetch. Suppose that
+//! events 10 to 19 are missing, and the node records this fact before it stores event 20. Writes
+//! reach the disk in order, so a crash that loses the record also loses event 20 and all later
+//! events. The restarted node then fetches everything after its last stored event.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,29 +29,33 @@ use crate::runtime::AsyncRuntime;
 use crate::storage::{Batch, Database, Meta, Op, StorageError};
 use crate::world::World;
 
-/// Time limit for a member to send one piece of the missing rows.
+/// Timeout for a member to send one chunk of the event log.
 const PIECE_MAX: Duration = Duration::from_secs(10);
-/// Pause between two pieces of the missing rows, so that their transfer does not delay the log.
+/// Delay between two requests for missing events. The delay keeps the transfer from slowing down
+/// Raft, which uses the same peer links and the same disk.
 const PIECE_PAUSE: Duration = Duration::from_millis(5);
-/// Pause before the members are asked again for a piece that none of them had.
+/// Delay before retrying when no member could supply the requested part of the event log.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// A missing row counts as lost if no member has had it for this long.
+/// How long the node keeps retrying when all other members report that they lack an event. After
+/// this time, the event is considered lost.
 const LOST_AFTER: Duration = Duration::from_secs(60);
-/// How often the node logs how many event rows are still missing.
+/// Initial interval between the progress messages that the node logs while it fetches missing
+/// events.
 const TELL_EVERY: Duration = Duration::from_secs(5);
-/// Maximum number of event rows that are read from this disk in one step.
+/// Maximum number of events to read from the local disk at a time.
 const LOOK_ROWS: usize = 512;
-/// Version of the encoding of the record [`Meta::Rows`].
+/// Encoding version of the [`Meta::Rows`] record.
 const VERSION: u8 = 1;
 
-/// The missing event rows, as ranges in the order in which they are fetched. A range consists of
-/// its first sequence number, and the first number after the range.
+/// The gaps in this node's event log, in the order in which they will be filled. Each gap is a
+/// half-open range of sequence numbers: the start is inclusive and the end is exclusive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Missing(Vec<(u64, u64)>);
 
 impl Missing {
-    /// Adds the rows `from..to` to the list of missing rows. The added rows are fetched before all
-    /// others, because connected clients wait for them.
+    /// Records that the events with sequence numbers `from..to` are missing. The most recent range
+    /// of missing events is fetched first, because connected MQTT clients are waiting for those
+    /// events.
     fn add(&mut self, from: u64, to: u64) {
         match self.0.first_mut() {
             Some((_, end)) if *end == from => *end = to,
@@ -57,7 +63,7 @@ impl Missing {
         }
     }
 
-    /// Removes the rows `from..to` from the list of missing rows.
+    /// Records that the events with sequence numbers `from..to` no longer need to be fetched.
     fn remove(&mut self, from: u64, to: u64) {
         let rest = |(begin, end): (u64, u64)| {
             [(begin, end.min(from.max(begin))), (begin.max(to.min(end)), end)]
@@ -97,13 +103,15 @@ impl Missing {
     }
 }
 
-/// Returns the operation that records that this disk lacks no event rows.
+/// Returns a write operation that saves an empty list of missing events, meaning that this node's
+/// event log is complete.
 pub(crate) fn note_whole() -> Op {
     Missing::default().note()
 }
 
-/// Returns the lowest sequence number from which on the disk has all event rows of a state. If the
-/// newest row is missing, the result is the number of the next event.
+/// Returns the lowest sequence number `n` such that event `n` and all later events are on this
+/// node's disk. The latest event is the last one that `state` has produced. If even the latest
+/// event is missing, no stored event qualifies, so the function returns `state.next_event()`.
 ///
 /// * Errors: the disk cannot be read.
 pub(crate) fn whole_from(database: &Database, state: &State) -> Result<u64, StorageError> {
@@ -117,8 +125,9 @@ pub(crate) fn whole_from(database: &Database, state: &State) -> Result<u64, Stor
     })
 }
 
-/// The event rows that this node lacks. The node's loop and the task that fetches the rows share
-/// this list.
+/// Tracks the gaps in this node's copy of the event log. The node's main loop records which events
+/// are missing. A background task fetches the missing events, and removes each gap that it has
+/// filled.
 pub(crate) struct Ledger<R: AsyncRuntime, D> {
     disk: D,
     missing: Mutex<Missing>,
@@ -126,7 +135,7 @@ pub(crate) struct Ledger<R: AsyncRuntime, D> {
 }
 
 impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
-    /// Reads from the disk which event rows were missing when the node last stopped.
+    /// Loads the saved list of gaps in the event log.
     pub(crate) fn load(disk: D) -> Result<(Self, Inbox<R, ()>), StorageError> {
         let noted = disk.database().meta(Meta::Rows)?;
         let missing = noted.map_or(Ok(Missing::default()), |bytes| Missing::decode(&bytes))?;
@@ -138,15 +147,18 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
         self.missing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the missing event rows as ranges of sequence numbers.
+    /// Returns the gaps in this node's event log as ranges of sequence numbers.
     pub(crate) fn ranges(&self) -> Vec<(u64, u64)> {
         self.missing().0.clone()
     }
 
-    /// Records which event rows will be missing when `state` replaces the current state.
+    /// Records the gap that installing a snapshot has left in the event log. The events in the gap
+    /// must be fetched separately, because snapshots do not contain them. `state` is the replicated
+    /// state from the snapshot.
     ///
-    /// * `before`: sequence number of the next event in the current state; 1 at the start of a
-    ///   node. Rows that are already on the disk do not count as missing.
+    /// * `before`: the value of `next_event()` before the snapshot was installed. At boot, the
+    ///   caller passes 1, which is the first sequence number of the event log. The recorded gap
+    ///   excludes events that are already on disk.
     pub(crate) fn jump(&self, before: u64, state: &State) -> Result<(), StorageError> {
         self.jump_to(before, state.first_event(), state.next_event())
     }
@@ -154,8 +166,10 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
     fn jump_to(&self, before: u64, first: u64, to: u64) -> Result<(), StorageError> {
         let last = match self.disk.database().event_bounds() {
             Ok(bounds) => bounds.map_or(0, |(_, last)| last),
-            // The storage file is closed while the disk is full, so count all rows as missing. The
-            // node later skips rows that are already on the disk.
+            // While the disk is full, the storage file is closed and cannot be read. Proceed as if
+            // no events were stored on disk. Some stored events might then be wrongly marked as
+            // missing. Wrongly marking an event as missing is harmless, because the node checks its
+            // own disk before it asks another member for the event.
             Err(StorageError::Full) => 0,
             Err(error) => return Err(error),
         };
@@ -168,16 +182,16 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
             tracing::info!(from, to, "event rows are missing here and are fetched from members");
         }
         if *missing != known {
-            // The list of missing rows needs no extra fsync, because the disk writes the list
-            // before all later rows.
+            // Save the list of missing events without an fsync. Writes reach the disk in order, so
+            // the next fsync of new events also makes this write durable.
             drop(self.disk.commit(Batch::new().with(missing.note()).lazily()));
             self.wake.push(());
         }
         Ok(())
     }
 
-    /// Removes all rows below `first` from the list of missing rows, because the event log no
-    /// longer keeps them.
+    /// Stops tracking missing events with sequence numbers below `first`, because those events have
+    /// expired from the event log.
     fn trim(&self, first: u64) {
         self.missing().remove(0, first);
     }
@@ -186,14 +200,16 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
         self.missing().0.first().copied()
     }
 
-    /// Stores consecutive event rows. Returns false if the stored rows cannot be read from the disk
-    /// yet.
+    /// Writes consecutive events to this node's event log. Returns false if the events have not
+    /// reached the storage file yet. After a disk-full error, the storage might buffer writes in
+    /// memory.
     async fn store(&self, rows: Vec<Row>) -> Result<bool, StorageError> {
         let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return Ok(false) };
         let (from, to) = (first.sequence, last.sequence + 1);
         let commit = {
-            // Hold the lock while the batch is made and submitted, so that `jump` cannot change the
-            // missing rows in the meantime.
+            // This batch replaces the list of gaps on disk. Hold the lock until the batch is
+            // submitted. Without the lock, another task could save a newer list first, and this
+            // batch would replace it with a stale one.
             let missing = self.missing();
             let mut rest = missing.clone();
             rest.remove(from, to);
@@ -202,8 +218,9 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
             self.disk.commit(batch.lazily())
         };
         commit.await?;
-        // After the disk was full, new rows can stay in memory for a while, where reads do not find
-        // them.
+        // After a disk-full error, the storage might accept new events but only buffer them in
+        // memory. Reads see only the storage file, not the memory buffer. Try to read the last
+        // event, to confirm that the write has reached the file.
         let found = self.disk.database().event_rows(to - 1, 1)?;
         let there = found.first().is_some_and(|(sequence, _)| *sequence == to - 1);
         if there {
@@ -212,8 +229,9 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
         Ok(there)
     }
 
-    /// Finds rows that are already on the disk, and removes them from the list of missing rows.
-    /// Returns false if no row was removed.
+    /// Some events that are marked as missing might already be on disk. This method scans the range
+    /// `from..to` in order and marks each event as present, stopping at the first event that is not
+    /// on disk. Returns true if at least one event was found on disk.
     fn skip_present(&self, from: u64, to: u64) -> Result<bool, StorageError> {
         let rows = self.disk.database().event_rows(from, LOOK_ROWS)?;
         let present = (from..to).zip(rows).take_while(|(wanted, (found, _))| wanted == found);
@@ -230,8 +248,8 @@ impl<R: AsyncRuntime, D: Disk> Ledger<R, D> {
     }
 }
 
-/// Returns the rows of an answer, beginning with the number `from`. The result ends before the
-/// first missing or invalid row.
+/// Validates the events that a member has sent in response to a request for the range `from..to`.
+/// Returns the events that precede the first gap or invalid event.
 fn sound(rows: Vec<Row>, from: u64, to: u64) -> Vec<Row> {
     let fits = |(wanted, row): &(u64, Row)| {
         let decoded = store::decode_event_row(&row.record);
@@ -240,22 +258,26 @@ fn sound(rows: Vec<Row>, from: u64, to: u64) -> Vec<Row> {
     (from..to).zip(rows).take_while(fits).map(|(_, row)| row).collect()
 }
 
-/// The result of asking all members for one piece of the missing rows.
+/// The result of asking the other members for one chunk of the event log.
 enum Piece {
     Rows(Vec<Row>),
-    /// Every member has answered that it lacks the first requested row. The value is the number of
-    /// the next row that at least one member has.
+    /// All other members have responded that they lack the event at the start of the requested
+    /// range. The field is the sequence number of the next event that at least one member can
+    /// supply. It is `None` if no member has a later event.
     Nobody(Option<u64>),
-    /// At least one member could not be asked, so the node must ask again later.
+    /// The fetch failed temporarily, for example because a member did not respond. The node must
+    /// retry later.
     Later,
 }
 
-/// Fetches missing event rows until the node stops.
+/// A background task that fetches missing events from the other members. The task runs for the
+/// lifetime of the node.
 pub(crate) struct Fetcher<W: World> {
     pub(crate) peers: Peers<W>,
     pub(crate) office: Arc<Office<W>>,
     pub(crate) ledger: Arc<Ledger<W::Runtime, W::Disk>>,
-    /// Raft id of the member that this node asks first, because it sent the last piece.
+    /// Raft id of the member from which this node last fetched events. The node asks this member
+    /// first when it needs the next chunk.
     pub(crate) source: Option<u64>,
 }
 
@@ -315,7 +337,8 @@ impl<W: World> Fetcher<W> {
         if self.ledger.skip_present(from, to)? {
             return Ok(Piece::Rows(Vec::new()));
         }
-        // Old event rows must not use the disk space that the node keeps in reserve.
+        // Stop fetching old events while the disk is nearly full, because the remaining space is
+        // reserved for essential writes.
         if self.office.consensus.is_full() {
             return Ok(Piece::Later);
         }
@@ -361,10 +384,12 @@ impl<W: World> Fetcher<W> {
         self.office.local.push(Local::Input(node::Input::RowsLacking { missing }));
     }
 
-    /// Logs how many event rows are missing. The pause between two log lines doubles each time,
-    /// because the rows may be missing for a long time.
+    /// Logs how many events are missing from this node's event log. Fetching the events can take a
+    /// long time, so the interval between these progress messages doubles each time to avoid
+    /// flooding the output.
     ///
-    /// * `told`: the time of the last log line, and the pause after it.
+    /// * `told`: the rate limiter's state. It holds the time of the last progress message and the
+    ///   delay before the next message.
     fn tell(&self, told: &mut Option<(Instant, Duration)>, rows: u64) {
         let now = self.peers.now();
         if told.is_none_or(|(at, pause)| now.since(at) >= pause) {

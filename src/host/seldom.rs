@@ -1,36 +1,38 @@
-//! Decides when a repeated failure is logged again.
+//! Rate-limits the log messages about a recurring failure.
 //!
-//! The first failure is logged immediately. After that, the pause between two log lines doubles
-//! each time. A failure that lasts for ten minutes causes four log lines. A failure that lasts for
-//! a day causes about thirty log lines.
+//! The first failure is logged immediately. While the failure keeps recurring, the interval between
+//! log messages doubles each time. For example, a failure that persists for ten minutes is logged
+//! four times: immediately, and after 1, 3 and 7 minutes. The interval stops doubling when it
+//! reaches one hour. In total, a failure that persists for a day is logged about thirty times.
 
 use clock::{Duration, Instant};
 
-/// The first pause and the longest pause between two log lines about a failure.
+/// The initial and the maximum interval between two log messages about a failure.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3_600));
-/// A failure that has not happened for this time is logged immediately when it returns.
+/// A recurring error is considered resolved if it has not occurred for this long. The next
+/// occurrence is then treated as a new failure, and is logged immediately.
 const OVER_AFTER: Duration = Duration::from_secs(600);
 
-/// The log lines about one kind of failure.
+/// A rate limiter for the log messages about one kind of failure.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Seldom(Option<Spell>);
 
-/// A period in which a failure happens repeatedly.
+/// Tracks a series of repeated failures of one kind.
 #[derive(Clone, Copy, Debug)]
 struct Spell {
     logged: Instant,
     happened: Instant,
-    /// Time between the last log line and the next log line.
+    /// How long to wait after logging the failure before logging it again.
     pause: Duration,
-    /// How often the failure has happened since the last log line.
+    /// Number of times that the failure has occurred since it was last logged.
     count: u64,
 }
 
 impl Seldom {
-    /// Records that the failure has happened.
+    /// Records one occurrence of the failure that this rate limiter tracks.
     ///
-    /// * Returns how often the failure has happened since the last log line, if a new log line is
-    ///   due.
+    /// * If the failure should be logged now, returns the number of occurrences since the last log
+    ///   message.
     pub(crate) fn happened(&mut self, now: Instant) -> Option<u64> {
         let before = self.0.filter(|spell| now.since(spell.happened) < OVER_AFTER);
         let Some(before) = before else {
@@ -49,7 +51,8 @@ impl Seldom {
         is_due.then_some(count)
     }
 
-    /// Returns whether the failure has happened during the time `within` before `now`.
+    /// Returns whether this rate limiter has recorded a failure recently. `within`: how far back
+    /// from `now` to look.
     pub(crate) fn is_fresh(&self, now: Instant, within: Duration) -> bool {
         self.0.is_some_and(|spell| now.since(spell.happened) < within)
     }
@@ -59,8 +62,8 @@ impl Seldom {
 mod tests {
     use super::*;
 
-    /// Returns the seconds at which a failure is logged, if the failure happens four times a
-    /// second.
+    /// Simulates a failure that occurs four times a second. Returns the times at which the rate
+    /// limiter allows a log message, in seconds since the first failure.
     fn logged(seconds: u64) -> Vec<u64> {
         let mut seldom = Seldom::default();
         let looks = (0..seconds * 4).map(|quarter| quarter * 250);

@@ -1,5 +1,4 @@
-//! The interface of a node for the program that runs it: settings, start, and a handle to the
-//! running node.
+//! The API that a program uses to configure a node, boot it, and control it while it runs.
 
 pub use crate::carried::carry_frames;
 pub use crate::handle::{Addresses, Handle, Membership, PeerSettings, Settings, StartError};

@@ -31,7 +31,8 @@ pub(crate) fn advertised(text: &str, bound: Option<SocketAddr>) -> Result<PeerAd
     text.parse().map_err(|why: cluster::identity::PeerAddressError| error(why.to_string()))
 }
 
-/// Listens for other nodes on the first address whose port is free.
+/// Opens the listener for peer connections. The candidate addresses are tried in order until a free
+/// port is found.
 pub(crate) async fn bind_peers<W: World>(
     world: &W,
     candidates: &[SocketAddr],

@@ -1,5 +1,5 @@
-//! Starts a node: binds its sockets, makes it a member of a cluster, and starts its loop and its
-//! log.
+//! Boots a node: binds its sockets, makes it a member of a cluster, and starts its event loop and
+//! its Raft log.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -55,21 +55,22 @@ use crate::vigil;
 use crate::whereabouts;
 use crate::world::{Kept, World};
 
-/// Maximum number of inputs from the network that can wait for the node's loop. Further inputs wait
-/// in the buffers of the operating system.
+/// Maximum number of network inputs that can be queued for the node's event loop. When the queue is
+/// full, further inputs wait in the operating system's buffers.
 const EVENTS_MAX: usize = 4_096;
 /// How often the node checks the state of its links to the members.
 const LINES_LOOK: Duration = Duration::from_millis(50);
-/// A connection that stays silent for this many checks means that the network is cut, or that the
-/// other machine has lost power. The connection of a node that stops ends at once.
+/// If a peer connection stays silent for this many consecutive checks, the node assumes that the
+/// network is partitioned or the peer has lost power. A process crash is different: the peer's
+/// operating system keeps running and closes the connection immediately.
 const SILENT_LOOKS: u32 = 30;
-/// Smallest change of a link's transit time that is reported to the node's loop.
+/// Smallest change in a peer link's latency that is reported to the node's event loop.
 const TRANSIT_APART: Duration = Duration::from_millis(5);
 
-/// Whether the old storage must be moved to another folder before the start, because the node joins
-/// another cluster.
+/// Returns whether the old storage must be moved to another folder before booting, because the node
+/// is switching to another cluster.
 ///
-/// * Errors: if the storage or the node's unfinished change of membership cannot be read.
+/// * Errors: reading the storage fails, or reading the node's pending membership change fails.
 pub fn must_be_set_aside<W: World>(world: &W, disk: &W::Disk) -> Result<bool, FormError> {
     let identity = Identity::read(disk.database())?;
     let intent = intent_of(world)?;
@@ -83,12 +84,12 @@ pub fn has_cluster(disk: &impl Disk) -> Result<bool, StorageError> {
     Ok(Identity::read(disk.database())?.is_some())
 }
 
-/// Stores that this node was removed from its cluster. The removed node stays alone until an
-/// operator gives a new command.
+/// Records on disk that this node was removed from its cluster. The removed node does not join any
+/// cluster until an operator tells it to.
 ///
 /// * Returns true if the node was already leaving the cluster. If the node was already leaving, the
 ///   function changes nothing.
-/// * Errors: if the small file with the node's unfinished change of membership cannot be read or
+/// * Errors: if the file that records the node's pending membership change cannot be read or
 ///   written.
 pub fn note_removal<W: World>(world: &W) -> Result<bool, FormError> {
     if matches!(intent_of(world)?, Some(Intent::Leave { .. })) {
@@ -98,8 +99,9 @@ pub fn note_removal<W: World>(world: &W) -> Result<bool, FormError> {
     Ok(false)
 }
 
-/// Decides how a node with an empty storage becomes a member of a cluster. A stored change of
-/// membership takes precedence over the node's settings (`told`).
+/// Decides how a node with empty storage becomes a member of a cluster. The argument `told` comes
+/// from the settings, and says whether to create a new cluster or join an existing one. If a
+/// pending membership change is recorded on disk, that change overrides the settings.
 fn beginning_of<W: World>(world: &W, told: Beginning) -> Result<Beginning, FormError> {
     Ok(match intent_of(world)? {
         Some(Intent::Join { target, .. }) => match target.parse() {
@@ -113,10 +115,12 @@ fn beginning_of<W: World>(world: &W, told: Beginning) -> Result<Beginning, FormE
     })
 }
 
-/// Starts a node on an opened disk. Returns when the node is a member of a cluster.
+/// Starts a node on an opened disk. The function does not return successfully until the node has
+/// become a member of a cluster.
 ///
-/// * Errors: for example, if a port is in use, the disk cannot be read, or the log cannot be
-///   opened. After an error, no part of the node runs, and its sockets are closed.
+/// * Errors: the boot has failed. Possible causes include a port that is in use, an unreadable
+///   disk, and a Raft log that cannot be opened. After an error, none of the node's tasks are left
+///   running, and its sockets are closed.
 pub async fn start<W: World>(
     world: W,
     disk: W::Disk,
@@ -150,11 +154,13 @@ pub async fn start<W: World>(
         Ok((member, next)) => member.run(raft, gates, desk, next).await,
         Err(error) => Err(error),
     };
-    // Other nodes might already have connected, so an error must close the listener and the links.
+    // Other nodes can connect while this node is still booting. If the boot fails, close the
+    // listener and any peer connections, so that nothing stays open.
     started.inspect_err(|_| peers.close())
 }
 
-/// A node that accepts connections from other nodes, but might not be a member of a cluster yet.
+/// A node that is still booting. At this stage, the node accepts peer connections but might not be
+/// a cluster member yet.
 struct Newcomer<W: World> {
     world: W,
     disk: W::Disk,
@@ -165,8 +171,9 @@ struct Newcomer<W: World> {
 }
 
 impl<W: World> Newcomer<W> {
-    /// Makes the node a member of a cluster, if it does not belong to a cluster yet. The second
-    /// returned value is an unfinished change of membership, such as leaving the cluster.
+    /// Makes the node a member of a cluster, if it does not belong to a cluster yet. If the node
+    /// has an unfinished membership change, such as leaving the cluster, that change is returned as
+    /// well.
     async fn enter(
         self,
         make: Box<dyn FnOnce(&Membership) -> node::Config + Send>,
@@ -267,7 +274,7 @@ struct Gates<W: World> {
     connections_max: usize,
 }
 
-/// A node that is a member of a cluster but does not run yet.
+/// A node that is a member of a cluster but is not running yet.
 struct Member<W: World> {
     world: W,
     disk: W::Disk,
@@ -280,8 +287,8 @@ struct Member<W: World> {
 }
 
 impl<W: World> Member<W> {
-    /// Starts the node's loop, the log and the tasks between them, and then accepts gateways and
-    /// MQTT clients.
+    /// Starts the node's event loop, the Raft log and their background tasks, and then accepts
+    /// gateways and MQTT clients.
     async fn run(
         self,
         raft: crate::raft::Settings,
@@ -360,7 +367,8 @@ impl<W: World> Member<W> {
     }
 }
 
-/// Completes the settings of the log with what the node knows about its membership.
+/// Fills in the Raft settings that are read from storage, such as the node's Raft id and the
+/// cluster's initial voters.
 fn of_member(
     raft: crate::raft::Settings,
     identity: &Identity,
@@ -374,7 +382,8 @@ fn of_member(
     })
 }
 
-/// Starts the tasks that connect the log with the node's loop and with other nodes.
+/// Starts the background tasks that connect the Raft log to the node's event loop and to other
+/// nodes.
 fn attend<W: World>(
     world: &W,
     peers: &Peers<W>,
@@ -420,8 +429,8 @@ impl<W: World> Gates<W> {
     }
 }
 
-/// Creates this node's links to other nodes, with its key and its greeting. At this point, the node
-/// does not know any other member.
+/// Sets up this node's peer links, with its identity key and its handshake message (`Hello`). At
+/// this point, the node does not know of any other members.
 fn meet<W: World>(
     world: &W,
     settings: &PeerSettings,
@@ -436,8 +445,9 @@ fn meet<W: World>(
             drawn
         }
     };
-    // Another node reads the greeting only once per connection. The greeting must therefore be
-    // complete before the first connection is accepted.
+    // Fill in all fields of the `Hello` message before this node accepts its first connection. A
+    // peer reads the `Hello` message only once per connection, so it would not see fields that are
+    // set later.
     let beginning = beginning_of(world, settings.beginning.clone())?;
     let hello = Hello {
         versions: VERSIONS,
@@ -487,8 +497,8 @@ fn membership_of<W: World>(
     }
 }
 
-/// Informs the node's loop which other nodes can be reached, and ends the node if it was removed
-/// from the cluster.
+/// Tells the node's event loop which other nodes are reachable, and shuts the node down if it has
+/// been removed from the cluster.
 async fn watch_lines<W: World>(
     peers: Peers<W>,
     local: Mailbox<W::Runtime, Local<W::Runtime>>,
@@ -520,7 +530,8 @@ async fn watch_lines<W: World>(
                 continue;
             }
             told.insert(node, (line.lively, transit));
-            // A new connection means that the old one has broken, so first report the link as down.
+            // A new connection implies that the previous connection broke, so report the link as
+            // down before reporting it as up.
             let last = before.and_then(|(lively, _)| lively);
             if line.lively.is_none() || last.is_some_and(|last| Some(last) != line.lively) {
                 tell(false);

@@ -1,16 +1,17 @@
-//! While this node is the leader, changes Raft's configuration step by step until it matches the
-//! members in the replicated state.
+//! On the leader, changes Raft's membership configuration one step at a time until it matches the
+//! member list in the replicated state.
 //!
-//! [`cluster::steward`] decides which change of the configuration is next. This module carries out
-//! the changes that [`cluster::steward`] chooses. If a change of the configuration fails, this
-//! leader or the next leader tries it again later.
+//! [`cluster::steward`] chooses the next membership change, and this module executes it. If a
+//! membership change fails, the current leader or its successor retries the change later.
 //!
-//! In a broken network, the leader's messages can arrive while messages to the leader are lost. The
-//! other nodes then still receive the leader's heartbeats, but the leader does not receive their
-//! proposals. A proposal for a frame is out of date if the log has meanwhile accepted a newer frame
-//! of the device. A leader that receives no messages from a majority of the voters for one second
-//! transfers the leadership. Raft itself checks only whether the other nodes answer the leader's
-//! messages.
+//! In a one-way network partition, messages from the leader can arrive while messages to the leader
+//! are lost. The followers then keep receiving the leader's heartbeats, but their proposals never
+//! reach the leader. A delayed proposal for an uplink becomes obsolete if the cluster commits a
+//! newer uplink from the same device in the meantime. The leader therefore asks a follower to take
+//! over if a majority of the voters has sent nothing for one second. The leader can still transfer
+//! the leadership, because its own messages reach the followers. Raft itself cannot detect the loss
+//! of forwarded proposals. Raft checks only that followers respond to the leader's requests. It
+//! does not notice when a follower's own requests fail to reach the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,28 +30,34 @@ use crate::world::World;
 /// How often the leader checks whether a change of Raft's configuration is due.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// A leader that has received nothing from a majority of the voters for this long transfers the
-/// leadership. A node with a working connection sends the leader four messages during this period.
+/// The leader hands over the leadership if it has not heard from a majority of the voters for this
+/// long. A follower sends four liveness checks within this time, so one late check does not cause a
+/// change of leader.
 const DEAF_AFTER: Duration = SILENT_AFTER;
 
-/// How long another voter must be fitter to lead before the leader transfers the leadership. A
-/// brief lack of disk space therefore has no effect.
+/// How long another voter must remain better suited to lead before the current leader hands over.
+/// For example, if the leader's disk is full, a voter with free space would make a better leader.
+/// The delay prevents a brief problem, such as a momentarily full disk, from causing a change of
+/// leader.
 const UNFIT_AFTER: Duration = Duration::from_secs(1);
 
-/// Measures how long this node has been the leader without an interruption.
+/// Tracks how long this node has been the leader without interruption.
 #[derive(Clone, Copy, Debug)]
 struct Reign {
     term: u64,
     since: Instant,
     looked: Instant,
-    /// Time since which another voter is fitter to lead; `None` if no other voter is fitter.
+    /// The time at which another voter became better suited to lead, for example because this
+    /// node's disk filled up. `None` if no voter would make a better leader.
     unfit: Option<Instant>,
 }
 
 impl Reign {
-    /// Continues the current period of leadership, or begins a new one. A new period of leadership
-    /// begins when the term has changed, or after the process or the computer was paused. During a
-    /// pause, the node could not receive messages.
+    /// Updates the timer that measures how long this node has been the leader without interruption.
+    /// The timer restarts from zero when the Raft term changes. The timer also restarts after this
+    /// process has been paused, for example because the machine was suspended. A paused leader
+    /// receives no messages, even if the network is healthy. If the timer kept running during a
+    /// pause, the leader would wrongly conclude afterwards that the voters cannot reach it.
     fn at(before: Option<Self>, now: Instant, term: u64) -> Self {
         let goes_on =
             |one: &Self| one.term == term && now.since(one.looked) < LOOK_EVERY + DEAF_AFTER / 2;
@@ -59,16 +66,18 @@ impl Reign {
         Self { term, since, looked: now, unfit: before.and_then(|one| one.unfit) }
     }
 
-    /// Records whether another voter is currently fitter to lead.
+    /// Records whether another voter would currently be a better leader than this node, for example
+    /// because this node's disk is full.
     ///
-    /// * Returns whether another voter has been fitter for at least [`UNFIT_AFTER`].
+    /// * Returns true if `other_is_fitter` has been true continuously for at least [`UNFIT_AFTER`].
     fn is_unfit(&mut self, other_is_fitter: bool) -> bool {
         self.unfit = other_is_fitter.then_some(self.unfit.unwrap_or(self.looked));
         self.unfit.is_some_and(|since| self.looked.since(since) >= UNFIT_AFTER)
     }
 
-    /// Returns whether this node has recently received messages from too few voters for a majority.
-    /// The node counts itself as a voter that is not silent.
+    /// Returns true if this node has lost contact with the majority, judging by which voters have
+    /// sent it messages recently. The node always counts itself among the voters that it is in
+    /// contact with.
     fn is_deaf(&self, me: u64, voters: &BTreeSet<u64>, spoke: &BTreeMap<u64, Instant>) -> bool {
         let last = |id: &u64| spoke.get(id).copied().unwrap_or_default().max(self.since);
         let reaches = |id: &&u64| **id == me || self.looked.since(last(id)) < DEAF_AFTER;
@@ -76,8 +85,8 @@ impl Reign {
     }
 }
 
-/// Checks regularly whether a change of Raft's configuration is due, and carries it out, until the
-/// node stops.
+/// Periodically checks whether Raft's membership configuration needs a change, and makes the
+/// change. Runs until the node stops.
 pub(crate) async fn keep<W: World>(world: W, peers: Peers<W>, office: Arc<Office<W>>) {
     let (mut reign, mut tried) = (None, None);
     loop {
@@ -123,7 +132,8 @@ pub(crate) async fn keep<W: World>(world: W, peers: Peers<W>, office: Arc<Office
         let view = View { ranking, ..view_of(status.id, members, &composition, &peers) };
         let step = steward::next_step(&view);
         if let Some(step) = step {
-            // Log each step only once, because a failed step is repeated.
+            // A failed membership change is retried, but only the first attempt prints a log
+            // message.
             if tried != Some(step) {
                 tracing::info!(?step, "membership");
             }

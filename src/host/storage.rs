@@ -1,16 +1,17 @@
-//! The storage of a node: one redb file with the log, single values, the snapshot, event rows and
-//! cursors.
+//! A node's storage, which is a single redb file. The file has five tables: the Raft log,
+//! snapshots, the event log, metadata (such as the Raft vote), and local key-value records.
 //!
-//! All functions of this module block, so the caller decides on which thread they run.
-//! [`Database::commit`] makes many batches durable with one fsync. Each batch is stored completely
-//! or not at all. After a failure, this module follows the same rules on all runtimes:
+//! All functions in this module block, so the caller must choose a suitable thread to run them on.
+//! [`Database::commit`] makes many write batches durable with a single fsync. Each write batch is
+//! atomic. The server and the simulator share this module, so both handle storage failures by these
+//! rules:
 //!
-//! * If an fsync fails, the storage stops permanently. The kernel may have dropped the unwritten
-//!   pages. After a failed fsync, the next one would report success although the data is lost.
-//!   After a failed fsync, the next start writes the whole file again.
-//! * If the disk is full, redb is closed and opened again, which restores the state after its last
-//!   fsync. The waiting batches are refused with [`StorageError::Full`], but later batches can
-//!   succeed.
+//! * If an fsync fails, the storage stops permanently. After a failed fsync, the kernel might have
+//!   discarded the dirty pages. Retrying a failed fsync would report success even though the data
+//!   is lost. After a failed fsync, the node rewrites the whole storage file at its next boot.
+//! * If the disk is full, the storage closes and reopens redb. Reopening rolls the database back to
+//!   the last fsync. The batches that were being written when the disk filled up are rejected with
+//!   [`StorageError::Full`], but later batches can succeed.
 //! * Every failure except a full disk stops the storage permanently.
 //!
 //! Every record has a CRC-32C checksum over its table, its key and its content.
@@ -43,19 +44,24 @@ pub use stamp::Stamp;
 /// Newest file format that this version writes and reads.
 const FORMAT: u32 = 1;
 
-/// Maximum memory that redb uses for pages of the file, in bytes. A small cache for pages is
-/// enough, because the file is rarely read: the log has a cache of its own.
+/// Size limit of redb's page cache, in bytes. A small page cache is enough, because the Raft log
+/// has its own cache and the storage file is rarely read.
 const CACHE_BYTES: usize = 16 * 1024 * 1024;
 
-/// Maximum size in bytes of the lazy batches in memory. The storage keeps lazy batches in memory
-/// until the next fsync, because a full disk can undo them. Above this limit, the storage refuses
-/// further lazy batches while the disk is full.
+/// Size limit of the redo buffer, in bytes. Some write batches are *lazy*: they do not trigger an
+/// fsync, and become durable only when a later write triggers an fsync. Until that fsync, the redo
+/// buffer keeps a copy of each batch in memory. When the disk fills up, redb rolls back to the last
+/// fsync. The storage then uses its in-memory copies to redo the lost writes. While the disk is
+/// full, new writes that need no fsync also go into this buffer. If the disk is full and the buffer
+/// has reached this limit, those writes are rejected too.
 const LAZY_MAX_BYTES: usize = 16 * 1024 * 1024;
 
 /// The storage of one node.
 pub struct Database {
-    // `None` while a full disk keeps the storage file closed. Rust drops the fields in this order.
-    // The engine must be closed before the medium, which holds the lock of the folder.
+    // `None` while the storage file is closed because the disk is full. The order of the fields
+    // matters, because Rust drops them in declaration order. The redb database (`engine`) must be
+    // closed before the `medium` field is dropped, because `medium` holds the lock on the data
+    // folder.
     engine: RwLock<Option<Engine>>,
     medium: Box<dyn Medium>,
     progress: Mutex<Progress>,
@@ -67,25 +73,28 @@ struct Engine {
     failure: Failure,
 }
 
-/// The end of the log and the number of transactions at the last commit.
+/// The database's write position: the last Raft log index and the number of transactions so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Position {
-    /// Index of the last log record, or of the last purged record.
+    /// Index of the last record in the Raft log. If purging has emptied the log, this is the index
+    /// of the last purged record.
     last_log: Option<u64>,
     /// Number of transactions since the file was created.
     serial: u64,
 }
 
-/// The part of the storage's state that changes with every commit. A lock allows only one commit at
-/// a time.
+/// In-memory bookkeeping, such as the log position and the writes that have not been fsynced. Every
+/// database transaction updates this value. A mutex around this value ensures that only one
+/// transaction runs at a time.
 struct Progress {
     position: Position,
-    /// The lazy batches since the last fsync. If the disk becomes full, lazy batches are lost and
-    /// must be written again.
+    /// The write batches that have been submitted since the last fsync, and are therefore not yet
+    /// durable. A full disk makes redb roll back all unsynced batches, which must then be written
+    /// again.
     lazy: Vec<Batch>,
     lazy_bytes: usize,
-    /// Whether a full disk has undone the lazy batches, so that the next transaction must write
-    /// them again.
+    /// Whether redb has rolled back the unsynced batches because the disk was full. If this flag is
+    /// set, the next transaction must redo the batches that were rolled back.
     lazy_lost: bool,
 }
 
@@ -96,11 +105,12 @@ impl core::fmt::Debug for Database {
 }
 
 impl Database {
-    /// Opens the storage file on a medium, and creates the file if it does not exist. A crash
-    /// during the creation leaves either the complete new file or no file.
+    /// Opens the storage file in the given `Medium`, and creates the file if it does not exist. A
+    /// crash while the file is being created leaves either a complete file or no file.
     ///
-    /// Errors: [`StorageError::TooNew`] for a file of a newer version; [`StorageError::Corrupt`]
-    /// for damaged first records; an error of the medium in all other cases.
+    /// Errors: [`StorageError::TooNew`] if a newer version of Tern wrote the file;
+    /// [`StorageError::Corrupt`] if the first records are damaged; otherwise an I/O error from the
+    /// `Medium`.
     pub fn open(medium: impl Medium) -> Result<Self, StorageError> {
         let medium: Box<dyn Medium> = Box::new(medium);
         let exists = medium.exists().map_err(|e| StorageError::io("looking for the file", e))?;
@@ -121,7 +131,7 @@ impl Database {
         })
     }
 
-    /// Opens the storage file in a folder of the file system. [`Folder`] holds the lock of the
+    /// Opens the storage file in a folder on the file system. [`Folder`] holds the lock on the
     /// folder.
     ///
     /// Errors: the same errors as [`Folder::open`] and [`Database::open`].
@@ -131,17 +141,21 @@ impl Database {
 
     /// Makes the batches durable in order, with one transaction and one fsync.
     ///
-    /// * Returns one result for each batch. If a batch would leave a gap in the log, only this
-    ///   batch is refused ([`StorageError::LogGap`]). If the disk is full, the storage accepts only
-    ///   lazy batches. If a write fails although the disk is not full, all batches are refused.
-    /// * The call blocks until the fsync is complete. If all batches are lazy, the call blocks only
-    ///   until the data is written.
-    /// * Errors: later batches can succeed after [`StorageError::Full`] and `LogGap`, but fail
-    ///   after any other error.
+    /// * Returns one result for each batch. If a batch would leave a gap in the Raft log, only that
+    ///   batch is rejected, with [`StorageError::LogGap`]. If the disk is full, batches that
+    ///   require an fsync are rejected. Batches that do not require an fsync are buffered in
+    ///   memory. If the write fails for any reason other than a full disk, all batches are
+    ///   rejected.
+    /// * The call blocks until the fsync is complete. If none of the batches needs an fsync, the
+    ///   call normally returns as soon as the data is written, without waiting for durability.
+    /// * Errors: the storage remains usable after [`StorageError::Full`] or `LogGap`. Any other
+    ///   error makes all later batches fail.
     pub fn commit(&self, batches: &[Batch]) -> Vec<Result<(), StorageError>> {
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
-        // Open the file first, because the check of the batches needs its content. After the disk
-        // was full, the file can contain a transaction that was reported as refused.
+        // If the storage file is closed, reopen it first. This also reloads the index of the last
+        // Raft log record from the file. The last log index is needed to check that the new batches
+        // leave no gap in the log. After a disk-full error, the value in memory might be stale,
+        // because a write can reach the file despite reporting an error.
         let opened = self.ensure_open(&mut progress);
         let mut after = progress.position;
         let mut judged: Vec<_> = batches.iter().map(|batch| after.admit(batch)).collect();
@@ -162,8 +176,9 @@ impl Database {
             }
             for (result, batch) in judged.iter_mut().zip(batches) {
                 let kept = error == StorageError::Full && batch.is_lazy();
-                // Report the commit's error instead of `LogGap`, because the failed commit might
-                // contain the missing records.
+                // All batches share one transaction. If the transaction failed, its error replaces
+                // any `LogGap` error that an individual batch has already received. The gap in the
+                // log might be only a symptom of the storage failure.
                 if !kept || progress.lazy_bytes > LAZY_MAX_BYTES {
                     *result = Err(error.clone());
                 }
@@ -177,9 +192,10 @@ impl Database {
         self.commit(&[batch]).pop().unwrap_or(Ok(()))
     }
 
-    /// Returns the identity of the storage file; `None` if the medium provides no identity.
+    /// Returns the inode number and creation time of the storage file, or `None` if the `Medium`
+    /// cannot provide them.
     ///
-    /// Errors: those of the medium.
+    /// Errors: any I/O error from the `Medium`.
     pub fn stamp(&self) -> Result<Option<Stamp>, StorageError> {
         self.medium.stamp().map_err(|error| StorageError::io("looking at the storage file", error))
     }
@@ -189,8 +205,9 @@ impl Database {
         self.stopped.get()
     }
 
-    /// Closes the storage file, so that it can be opened again or moved. The call waits for reads
-    /// that have begun. All later calls fail, even if other tasks still use this value.
+    /// Closes the storage file, so that the file can be reopened or moved. The call waits for reads
+    /// in progress to finish. After the storage is closed, all further calls fail, including calls
+    /// from other tasks that share this `Database`.
     pub fn close(&self) {
         self.stopped.get_or_init(|| StorageError::Stopped { text: "it was closed".to_owned() });
         *self.engine.write().unwrap_or_else(PoisonError::into_inner) = None;
@@ -216,8 +233,8 @@ impl Database {
                 Ok(())
             }
             Err(StorageError::Full) => match self.reopen(progress) {
-                // The transaction is in the file, although redb reported a failure: the disk became
-                // full during redb's clean-up.
+                // redb reported a failure, but the transaction did reach the file: the disk filled
+                // up only afterwards, during redb's clean-up.
                 Ok(()) if durably && progress.position == after => Ok(()),
                 Ok(()) | Err(StorageError::Full) => Err(StorageError::Full),
                 Err(error) => Err(self.latch(error)),
@@ -226,7 +243,7 @@ impl Database {
         }
     }
 
-    /// Opens the storage engine again if a full disk has closed it.
+    /// Reopens the redb database if it was closed because the disk was full.
     fn ensure_open(&self, progress: &mut Progress) -> Result<(), StorageError> {
         if let Some(failure) = self.stopped.get() {
             return Err(StorageError::Stopped { text: failure.to_string() });
@@ -237,10 +254,10 @@ impl Database {
         Ok(())
     }
 
-    /// Closes the storage engine and opens it again, which restores the state after its last fsync.
+    /// Closes and reopens the redb database, which rolls it back to the last fsync.
     fn reopen(&self, progress: &mut Progress) -> Result<(), StorageError> {
         let mut slot = self.engine.write().unwrap_or_else(PoisonError::into_inner);
-        // Close the old engine first, because it holds the lock of the file.
+        // Close the old redb instance first, because it holds the lock on the file.
         *slot = None;
         progress.lazy_lost = true;
         let engine = Engine::open(&*self.medium)?;
@@ -263,7 +280,8 @@ impl Database {
 }
 
 impl Position {
-    /// Checks that a batch appends log records without a gap, and updates the end of the log.
+    /// Checks that a batch would not leave a gap in the Raft log. If the check passes, this
+    /// function advances `last_log` to account for the batch.
     fn admit(&mut self, batch: &Batch) -> Result<(), StorageError> {
         let mut last = self.last_log;
         for op in batch.ops() {
@@ -274,8 +292,8 @@ impl Position {
                     }
                     last = Some(*index);
                 }
-                // A truncation never reaches purged records, because only committed records are
-                // purged.
+                // Truncating the log never affects purged records, because only committed records
+                // are purged.
                 Op::TruncateLogFrom { index } => last = last.min(index.checked_sub(1)),
                 Op::PurgeLogThrough { index, .. } => last = last.max(Some(*index)),
                 Op::PutMeta { .. }
@@ -297,7 +315,8 @@ impl Progress {
         Self { position, lazy: Vec::new(), lazy_bytes: 0, lazy_lost: false }
     }
 
-    /// Whether a transaction that contains only lazy batches needs an fsync now.
+    /// Returns whether the storage must force an fsync, even if all batches in the transaction are
+    /// marked as not needing one.
     fn wants_fsync(&self, bytes: usize) -> bool {
         self.lazy_lost || self.lazy_bytes + bytes > LAZY_MAX_BYTES / 2
     }
@@ -317,8 +336,9 @@ impl Progress {
     }
 }
 
-/// After a failed fsync, marks the file so that the next start writes it again. The kernel's cache
-/// can contain pages that are missing on the disk.
+/// If `error` is a failed fsync, flags the storage file to be rewritten at the next boot. After a
+/// failed fsync, the kernel's page cache might hold data that never reached the disk. Rewriting the
+/// file puts that data on the disk.
 fn doubt(medium: &dyn Medium, error: &StorageError) {
     if matches!(error, StorageError::Sync { .. })
         && let Err(error) = medium.set_suspect(true)
@@ -344,7 +364,8 @@ fn create(medium: &dyn Medium) -> Result<(), StorageError> {
     medium.publish().map_err(|e| StorageError::io("naming the new storage file", e))
 }
 
-/// Returns the first failure that the backend recorded, or the error of redb if there is none.
+/// Returns the first I/O error that the storage backend recorded. If no I/O error was recorded,
+/// returns redb's own error instead.
 fn first(failure: &Failure, doing: &'static str, error: &redb::Error) -> StorageError {
     let noted = failure.lock().unwrap_or_else(PoisonError::into_inner).clone();
     noted.unwrap_or_else(|| StorageError::io(doing, error))

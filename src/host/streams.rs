@@ -1,11 +1,11 @@
-//! Handles accepted MQTT connections. Each MQTT connection has one task that reads and one task
-//! that writes. The node's loop receives the inputs of the reading task, and sends the answers to
-//! the writing task.
+//! Handles accepted MQTT connections. Each MQTT connection has one reader task and one writer task.
+//! The reader task passes incoming bytes to the node's event loop, and the event loop passes
+//! outgoing bytes to the writer task.
 //!
-//! [`node::Node`] limits the number of bytes that wait for a client. For each client,
-//! [`node::Node`] counts the written bytes, and the writing task reports the sent bytes. The
-//! writing task sends all waiting bytes in one call. MQTT connections above the limit are closed
-//! immediately.
+//! [`node::Node`] limits the number of outgoing bytes that can be queued for each client. To track
+//! a client's backlog, [`node::Node`] counts the bytes that it queues, and the writer task reports
+//! the bytes that the socket has accepted. The writer task sends all queued bytes in a single call.
+//! When the connection limit is reached, new MQTT connections are closed immediately.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -26,15 +26,14 @@ use crate::runtime::{
 };
 use crate::world::{ReaderOf, StreamOf, World, WriterOf};
 
-/// Maximum number of bytes that are read from a connection in one step.
+/// Maximum number of bytes to read from a connection at a time.
 const READ_MAX: usize = 16 * 1024;
-/// Time limit for a client to receive the last bytes when the node closes the connection.
+/// Timeout for flushing the remaining bytes to a client when the node closes the connection.
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
-/// Pause after an attempt to accept a connection has failed, most likely because too many files are
-/// open.
+/// Delay after a failed `accept` call. The most likely cause of the failure is too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// The values that all MQTT connections of a node share.
+/// The state that is shared by all of a node's MQTT connections.
 pub(crate) struct Connections<W: World> {
     events: Tx<W::Runtime, Event<W::Runtime>>,
     next: AtomicU64,
@@ -110,8 +109,8 @@ impl<W: World> Connections<W> {
             }
         }
         self.open.fetch_sub(1, Ordering::Relaxed);
-        // After this input, the node's loop drops the outbox of the connection, which ends the
-        // writing task.
+        // When the event loop receives `StreamClosed`, it drops its channel to the writer task. The
+        // writer task then exits.
         let _ = self.events.send(Event::Input(Input::StreamClosed { stream })).await;
     }
 
@@ -137,7 +136,7 @@ impl<W: World> Connections<W> {
         }
     }
 
-    /// Sends all waiting bytes, however slowly the client receives them. When the node wants to
+    /// Sends all queued bytes, no matter how slowly the client reads them. When the node wants to
     /// close the connection, the client has at most [`CLOSE_GRACE`] to receive the remaining bytes.
     /// Returns false if the connection has failed.
     async fn send_waiting(
@@ -174,7 +173,8 @@ fn ok(result: std::io::Result<()>) -> bool {
     result.is_ok()
 }
 
-/// The bytes that a writing task must still send, and whether it must then close the connection.
+/// The pending work of a connection's writer task: bytes to send, and possibly a request to close
+/// the connection afterwards.
 #[derive(Default)]
 struct Waiting {
     bytes: BytesMut,

@@ -1,16 +1,18 @@
-//! Starts an election early when the leader's process has ended.
+//! Starts an election early when the leader's process has exited.
 //!
-//! When the leader's process ends, its connections close, and all other nodes notice within
+//! When the leader's process exits, its connections close, and all other nodes notice within
 //! milliseconds. Raft cannot distinguish a slow leader from a dead one, so it waits until
-//! heartbeats have been missing for some time. Raft waits until the leader's lease has ended, and
-//! then up to one election timeout more. Raft's own wait would be too long, because a confirmed
-//! uplink needs an answer within two seconds.
+//! heartbeats have been missing for some time. Before starting an election, Raft normally waits for
+//! the leader's lease to expire, and then for up to one more election timeout. A confirmed uplink
+//! must be acknowledged within two seconds, but the cluster cannot commit the uplink until it has a
+//! leader. Raft's normal election delay is too long to meet the two-second deadline.
 //!
-//! If a voter's link to the leader breaks, the voter waits only until the leader's lease has ended.
-//! After the lease, the voter asks the other voters whether they would vote for it. A voter refuses
-//! if it still receives messages from the leader, or if it has log entries that the asking node
-//! lacks. The voters ask for votes one after the other, so that no two of them compete. The voter
-//! that is fittest to lead asks first.
+//! A voter that loses its connection to the leader therefore starts an election without waiting for
+//! the election timeout. The voter waits only until the leader's lease expires. The voter then
+//! becomes a candidate and runs a pre-vote, to check that it could win an election. A voter rejects
+//! the pre-vote if it is still hearing from the leader, or if it has log entries that the candidate
+//! lacks. To avoid split votes, the voters start their election attempts at staggered times. The
+//! voter that is best suited to be leader is the first to request votes.
 
 use clock::{Duration, Instant};
 
@@ -21,8 +23,9 @@ use crate::world::World;
 
 /// How often a node checks its link to the leader.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// Delay between the vote requests of two consecutive voters. During the delay, a voter can ask all
-/// other voters and store a vote on its disk.
+/// The delay between one voter's election attempt and the next voter's attempt. This delay gives
+/// each candidate enough time to request votes from the other voters and to write its own vote to
+/// disk.
 const TURN: Duration = Duration::from_millis(100);
 
 /// What this node knows about its link to the leader.
@@ -30,18 +33,20 @@ const TURN: Duration = Duration::from_millis(100);
 struct Sight {
     leader: u64,
     term: u64,
-    /// Number of the connection to the leader, if there is one.
+    /// An id for the current connection to the leader; `None` if this node is not connected.
     over: Option<u64>,
-    /// Time at which the connection to the leader broke. A new connection to the same node does not
-    /// clear this time, because a restarted node is no longer the leader.
+    /// Time at which the connection to the leader broke. Reconnecting to the leader does not clear
+    /// this timestamp. The node at the other end might have restarted, in which case it accepts
+    /// connections but is no longer the leader.
     gone: Option<Instant>,
 }
 
 impl Sight {
     /// Updates what this node knows about its link to the leader.
     ///
-    /// * `leads`: raft id and term of the leader.
-    /// * `over`: number of the connection to the leader, if there is one.
+    /// * `leads`: the current leader, as a `(raft_id, term)` pair.
+    /// * `over`: identifies the connection over which this node currently reaches the leader. The
+    ///   value changes with each reconnect. Pass `None` if this node is not connected.
     fn at(before: Option<Self>, now: Instant, leads: (u64, u64), over: Option<u64>) -> Self {
         let before = before.filter(|before| (before.leader, before.term) == leads);
         let gone = match before {
@@ -52,9 +57,10 @@ impl Sight {
         Self { leader: leads.0, term: leads.1, over, gone }
     }
 
-    /// Whether it is this node's turn to ask for votes.
+    /// Returns whether this node has waited long enough to start an election. Each voter waits for
+    /// a different time, depending on its rank.
     ///
-    /// * `ranking`: raft ids of the voters. The voter that should lead comes first.
+    /// * `ranking`: the Raft ids of the voters, sorted from most to least suitable as leader.
     fn is_due(&self, now: Instant, me: u64, ranking: &[u64]) -> bool {
         let mut others = ranking.iter().filter(|id| **id != self.leader);
         let Some(before) = others.position(|id| *id == me) else { return false };
@@ -80,8 +86,9 @@ pub(crate) async fn watch<W: World>(consensus: ConsensusOf<W>, peers: Peers<W>) 
         if seen.gone.is_some() && seen.is_due(now, status.id, &consensus.ranking()) {
             tracing::info!(leader, "the leader is gone: asking for the votes");
             consensus.ask_for_votes().await;
-            // Ask the other voters only once, because Raft does the rest by itself. Delete the
-            // record of the lost leader, so that the request for votes is not repeated.
+            // Trigger only one election each time the connection to the leader is lost. If that
+            // election fails, Raft's own timers start the next one. Forget that the connection was
+            // lost, so that the next loop iteration does not start a second election.
             sight = None;
         }
     }

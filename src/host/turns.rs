@@ -1,10 +1,11 @@
-//! Chooses the order in which the node's loop handles its inputs. In each round, the loop handles
-//! some inputs from every source, and it handles frames before API calls. First, the loop does the
-//! work whose deadline has passed. Second, the loop handles the decisions of the log, because
-//! accepted frames need a quick answer. Third, the loop handles the inputs from this node's tasks
-//! and from other nodes, and then those from gateways and MQTT clients. The loop handles API calls
-//! last. The number of inputs in one round is limited, so that the loop does not miss its next
-//! deadline.
+//! Chooses the order in which the node's event loop handles its inputs. In each iteration, the
+//! event loop handles a few inputs from every source, and gives LoRaWAN frames priority over API
+//! calls. The event loop first handles the timers that have expired. The event loop then applies
+//! committed Raft log entries. Applying the log has high priority, because the node cannot answer
+//! an uplink until it has applied the uplink's log entry. Next, the event loop handles inputs from
+//! background tasks and from other nodes. After that, the event loop handles inputs from gateways
+//! and MQTT clients. The event loop handles API calls last. The number of inputs per iteration is
+//! limited, so that the event loop does not miss its next deadline.
 
 use std::future::poll_fn;
 use std::sync::atomic::Ordering;
@@ -20,18 +21,19 @@ use crate::raft::machine::Call;
 use crate::runtime::{AsyncRuntime, MpscReceiver, Select2, Select4};
 use crate::world::World;
 
-/// Maximum number of inputs from the network that the loop handles in one round. The loop also
-/// handles at most this many inputs from this node's tasks in one round.
+/// Maximum number of network inputs that the event loop handles per iteration. Inputs from
+/// background tasks are counted separately, and are also limited to this many per iteration.
 const INPUTS_PER_TURN: usize = 256;
-/// Maximum number of API calls that the loop handles in one round.
+/// Maximum number of API calls that the event loop handles per iteration.
 const CALLS_PER_TURN: usize = 16;
-/// Time limit for all API calls that the loop handles in one round. A running API call is always
-/// completed, even if the time is up.
+/// Total time budget for API calls in one iteration of the event loop. An API call that has started
+/// always runs to completion, even if it exceeds the time budget.
 const CALLS_TIME: Duration = Duration::from_millis(1);
-/// Maximum time that the loop spends on log entries before it handles frames again.
-const APPLY_TIME: Duration = Duration::from_millis(2);
-/// Maximum time that the loop spends on inputs from tasks and other nodes before it handles frames
+/// Maximum time that the event loop spends applying log entries before it handles LoRaWAN frames
 /// again.
+const APPLY_TIME: Duration = Duration::from_millis(2);
+/// How long one iteration of the event loop can spend on inputs from background tasks and other
+/// nodes. The limit keeps these inputs from delaying LoRaWAN frames.
 const LOCALS_TIME: Duration = Duration::from_millis(5);
 /// A time that is later than any deadline.
 const NO_DEADLINE: Instant = Instant::from_secs(u64::MAX / 4_000_000);
@@ -54,7 +56,8 @@ impl<W: World> NodeLoop<W> {
         }
     }
 
-    /// Waits until there is an input, or until a deadline. Returns false if the node has ended.
+    /// Waits until an input arrives or the node's next timer expires. Returns false if the node has
+    /// shut down.
     async fn wait(&mut self) -> bool {
         let deadline = self.node.poll_timeout().map_or(NO_DEADLINE, |(at, _)| at);
         let next = W::Runtime::select4(
@@ -77,8 +80,8 @@ impl<W: World> NodeLoop<W> {
         }
     }
 
-    /// Handles one round of inputs, with a limited number from every source. Returns false if the
-    /// node has ended.
+    /// Runs one iteration of the event loop, which handles a limited number of inputs from each
+    /// source. Returns false if the node has shut down.
     fn turn(&mut self) -> bool {
         self.do_effects();
         self.do_what_is_due();
@@ -112,7 +115,9 @@ impl<W: World> NodeLoop<W> {
         true
     }
 
-    /// If the frames have waited too long, handles them between two log entries.
+    /// Keeps the node responsive while it applies a long batch of Raft log entries. The event loop
+    /// calls this method before applying each entry. This method handles expired timers and pending
+    /// network inputs. The method does this work at most once per `APPLY_TIME` interval.
     pub(crate) fn look_up(&mut self, looked: &mut Instant) {
         if self.world.now().instant.since(*looked) >= APPLY_TIME {
             self.do_what_is_due();
@@ -154,8 +159,8 @@ impl<W: World> NodeLoop<W> {
                 Local::Stop => return false,
             }
             self.do_effects();
-            // Check the time here, because a single input can take long, for example to read event
-            // rows.
+            // Check the time budget after every input, because a single input can be slow, for
+            // example if it reads event rows from disk.
             if self.world.now().instant.since(begun) >= LOCALS_TIME {
                 break;
             }
@@ -163,8 +168,8 @@ impl<W: World> NodeLoop<W> {
         true
     }
 
-    /// Handles at most `INPUTS_PER_TURN` inputs from the network. Inputs that arrived together are
-    /// proposed and written together.
+    /// Handles at most `INPUTS_PER_TURN` inputs from the network. Inputs that arrive together are
+    /// proposed to Raft and written to disk as one batch.
     fn take_events(&mut self) {
         for _ in 0..INPUTS_PER_TURN {
             let Ok(event) = self.events.try_recv() else { break };
@@ -203,7 +208,7 @@ impl<W: World> NodeLoop<W> {
     }
 }
 
-/// Lets the other tasks of this thread run.
+/// Yields to the other tasks on this thread.
 async fn give_way() {
     let mut gave = false;
     poll_fn(|context| {

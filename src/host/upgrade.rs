@@ -1,6 +1,9 @@
-//! Shows how far an upgrade is, and finishes it when an operator asks for that.
+//! Reports the progress of a cluster upgrade, and finalises the upgrade at an operator's request.
 //!
-//! [`cluster::upgrade`] decides whether the feature level of the log may rise.
+//! The cluster has a version number, called its feature level, that determines which commands are
+//! allowed in the Raft log. Commands added by a new Tern version stay disabled until the operator
+//! raises the cluster's feature level. [`cluster::upgrade`] decides whether the cluster is ready
+//! for a higher feature level.
 
 use cluster::upgrade::{FinishRefusal, Version, decide_finish};
 use node::api::wire::{MemberLevel, UpgradeInfo};
@@ -16,15 +19,17 @@ use crate::peer::link::Line;
 use crate::runtime::WatchReceiver;
 use crate::world::World;
 
-/// The advice when nothing stands in the way of the finish.
+/// The message shown to the operator when the upgrade is ready to be finalised.
 const READY: &str = "all members run the new version. When you no longer need a way back, run \
                      `tern cluster upgrade finish`; `tern cluster upgrade status` shows what is \
                      switched off until then";
 
-/// The feature levels that the log has recorded.
+/// The feature levels of the cluster and of its members. A feature level is a version number that
+/// determines which commands are allowed in the Raft log. All values come from the replicated
+/// state.
 pub(crate) struct Levels {
     cluster: u32,
-    /// Raft id, name and feature level of each member.
+    /// For each member: its raft id, its name, and the feature level that its binary supports.
     members: Vec<(u64, String, u32)>,
 }
 
@@ -35,7 +40,8 @@ impl Levels {
         Self { cluster: state.feature_level(), members: members.collect() }
     }
 
-    /// Returns the advice about an unfinished upgrade for the description of the cluster.
+    /// Returns advice for the operator if an upgrade is unfinished. The advice appears in the
+    /// cluster status.
     ///
     /// * `own`: raft id of this node.
     pub(crate) fn advice<W: World>(self, own: u64, peers: &Peers<W>) -> Option<String> {
@@ -45,7 +51,8 @@ impl Levels {
     fn versions<W: World>(self, own: u64, peers: &Peers<W>) -> Vec<Version> {
         let version = |(id, name, logged): (u64, String, u32)| {
             let running = if id == own { Some(FEATURE_LEVEL) } else { greeted_level(peers, id) };
-            // A member that has just gone back to an older version greets before the log knows it.
+            // When a member is downgraded, its handshake reveals the older version immediately, but
+            // the replicated state is updated only later. Use the lower of the two feature levels.
             let level = running.map_or(logged, |running| running.min(logged));
             Version { name, level, is_running: running.is_some() }
         };
@@ -53,14 +60,15 @@ impl Levels {
     }
 }
 
-/// Returns the feature level in a member's greeting; `None` if the member does not answer.
+/// Returns the highest feature level that a member's binary supports, as the member reported when
+/// the link connected. Returns `None` if the member is not responding.
 fn greeted_level<W: World>(peers: &Peers<W>, raft_id: u64) -> Option<u32> {
     let line = peers.link(raft_id).filter(|link| link.is_lively())?.line();
     let Line::Up { hello, .. } = &*line.borrow_watched() else { return None };
     Some(hello.feature_level)
 }
 
-/// Returns what an operator does next; `None` if no upgrade is unfinished.
+/// Returns the next upgrade step for the operator, or `None` if no upgrade is in progress.
 fn next_step(level: u32, members: &[Version]) -> Option<String> {
     match decide_finish(level, members) {
         Ok(higher) => higher.map(|_| READY.to_owned()),
@@ -68,7 +76,9 @@ fn next_step(level: u32, members: &[Version]) -> Option<String> {
     }
 }
 
-/// Answers an API call about the upgrade, after raising the feature level if `finish` is set.
+/// Responds to an API request for the upgrade status. If `finish` is true, this function also
+/// finalises the upgrade: it raises the cluster's feature level to enable the new version's
+/// commands.
 pub(crate) async fn answer<W: World>(
     office: &Office<W>,
     peers: &Peers<W>,

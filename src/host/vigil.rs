@@ -1,7 +1,10 @@
-//! Searches for running nodes of the parent cluster. The data of this cluster comes from the parent
-//! cluster, through a restore or a recovery. While a node of the parent cluster runs, this node
-//! serves no gateways, because both clusters have the same devices. This node serves gateways again
-//! after the other node has joined this cluster. An operator can also allow both clusters to run.
+//! A restore or a recovery creates a new cluster from the data of an old one, called its parent.
+//! This module checks whether the old cluster still has a running node. Two clusters must not serve
+//! the same devices, so this node stops serving gateways if it finds the old cluster running. When
+//! the old cluster's running node moves to the new cluster, the conflict is over and this node
+//! resumes serving gateways. An operator can override the check by running
+//! `tern cluster standalone`. The override lets the old and the new cluster serve gateways at the
+//! same time. The operator must then ensure that no device can reach both clusters.
 
 use std::sync::Arc;
 
@@ -22,24 +25,28 @@ use crate::runtime::AsyncRuntime;
 use crate::storage::{Batch, Meta, Op};
 use crate::world::World;
 
-/// How often a node searches for nodes of its parent cluster.
+/// How often a node of a restored or recovered cluster checks whether the original cluster is still
+/// running.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// Time between the start of a node and its first search for the parent cluster.
+/// The delay between boot and the first check for running nodes of the old cluster.
 const FIRST_LOOK: Duration = Duration::from_secs(1);
-/// The answer to an operator who allows both clusters to run.
+/// The message that `tern cluster standalone` prints on a restored or recovered cluster. It
+/// confirms that this cluster will serve gateways even if the original cluster is still running.
 const ACCEPTED: &str = "This cluster goes on beside the one from which it was made, and \
      serves gateways. The same devices must never reach both.";
 
-/// The current cluster of a node that was a member of the parent cluster.
+/// The result of contacting a node that used to be in the old cluster.
 enum Now {
     /// The node belongs to this cluster.
     Ours,
-    /// The node belongs to the parent cluster, or to another cluster that was made from its data.
+    /// The node belongs to the old cluster, or to a third cluster that was also created from the
+    /// old cluster's data.
     Relative,
 }
 
 async fn look_at<W: World>(peers: &Peers<W>, parent: Id, plate: &Nameplate) -> Option<Now> {
-    // A former member that has joined this cluster with an empty data folder has a new key.
+    // Accept any identity key. A node of the old cluster might have been wiped before it joined the
+    // new cluster, and would then have a new key.
     let dialled = peers.dial_to(&plate.address, Whom::Guessed).await.ok()?;
     let theirs = &dialled.hello;
     if theirs.cluster == peers.hello().cluster {
@@ -49,13 +56,14 @@ async fn look_at<W: World>(peers: &Peers<W>, parent: Id, plate: &Nameplate) -> O
     is_relative.then_some(Now::Relative)
 }
 
-/// Searches for nodes of the parent cluster until this node stops or the operator allows both
-/// clusters.
+/// Periodically checks whether the old cluster is still running. The check applies only if this
+/// cluster was created from an old cluster's data. This task runs until the node stops or the
+/// operator runs `tern cluster standalone`.
 pub(crate) async fn watch<W: World>(peers: Peers<W>, office: Arc<Office<W>>) {
     let mut pause = FIRST_LOOK;
     loop {
         W::Runtime::sleep(pause).await;
-        // A newly admitted node does not know the state of its cluster yet.
+        // A node that has just joined might not have received the cluster's replicated state yet.
         match office.look(|state| state.cluster().is_some()).await {
             None => return,
             Some(false) => continue,
@@ -87,16 +95,21 @@ pub(crate) async fn watch<W: World>(peers: Peers<W>, office: Arc<Office<W>>) {
     }
 }
 
-/// Returns the parent of this node's cluster, unless the operator allows both clusters to run.
+/// Returns the old cluster whose data was used to create this cluster. Returns `None` if this
+/// cluster was created from scratch. Also returns `None` if the operator has run
+/// `tern cluster standalone`, because this node then ignores the old cluster.
 async fn parent_of<W: World>(office: &Office<W>) -> Option<Parent> {
     let parent = office.look(|state| state.cluster()?.parent.clone()).await??;
-    // If the storage cannot be read, the operator must allow the parent cluster again.
+    // If the storage cannot be read, assume that the operator has not run
+    // `tern cluster standalone`.
     let accepted = office.disk.database().meta(Meta::Parent).ok().flatten();
     (accepted.as_deref() != Some(&parent.id.0[..])).then_some(parent)
 }
 
-/// Makes this cluster independent, as the operator of its node asks: of its parent cluster, and of
-/// the cluster that the node has left.
+/// Handles `tern cluster standalone`. A cluster that was created from an old cluster's data
+/// normally stops serving gateways while the old cluster is running. The `standalone` command lifts
+/// that restriction for this node. On a node that has left its cluster, `standalone` puts the node
+/// back into service as a single-node cluster.
 pub(crate) async fn stand_alone<W: World>(office: &Office<W>, peers: &Peers<W>) -> CallReply {
     let is_accepted = accept(office).await?;
     if is_accepted && !office.has_left() {
@@ -105,10 +118,12 @@ pub(crate) async fn stand_alone<W: World>(office: &Office<W>, peers: &Peers<W>) 
     office.stand_alone(peers)
 }
 
-/// Records that the operator allows the parent cluster to run, and serves gateways again.
+/// Saves the operator's decision to let this restored or recovered cluster run alongside the
+/// original cluster. This node then resumes serving gateways.
 ///
-/// * Returns `false` if there is no parent cluster that the operator could allow.
-/// * Errors: the decision cannot be stored.
+/// * Returns `false` if there is nothing to save: there is no original cluster, or the decision is
+///   already saved.
+/// * Errors: the write to disk fails.
 async fn accept<W: World>(office: &Office<W>) -> Result<bool, ApiError> {
     let Some(parent) = parent_of(office).await else { return Ok(false) };
     let value = Bytes::copy_from_slice(&parent.id.0);

@@ -1,9 +1,11 @@
-//! Helps members to find each other after they have moved.
+//! Helps members find each other after their network addresses have changed.
 //!
-//! * When a link connects or an address changes, each member sends all known addresses to the other
-//!   members.
-//! * While a member is away, this node also connects to the addresses in its settings. If all nodes
-//!   have moved, only the settings contain the new addresses.
+//! * Whenever a member connects to a peer or an address changes, the member shares all known
+//!   addresses with the other members.
+//! * While any member is unreachable, this node also tries the addresses that are listed in this
+//!   node's settings. If all nodes change their addresses at the same time, no node can reach a
+//!   peer to report its new address. The nodes can then find each other only through the configured
+//!   addresses.
 
 use std::collections::BTreeMap;
 
@@ -18,16 +20,18 @@ use crate::peer::link::{HOST_PLACES_MAX, Line, Link, NOT_TRIED, Whom};
 use crate::runtime::{AsyncRuntime, WatchReceiver, detach};
 use crate::world::World;
 
-/// How often a node checks whether it must send new addresses.
+/// How often a node checks whether it has new addresses to send to the other members.
 const TELL_EVERY: Duration = Duration::from_millis(500);
-/// The first pause and the longest pause between two searches for missing members.
+/// While a member is unreachable, the node retries the configured addresses. The pair holds the
+/// initial and the maximum retry delay.
 const SEARCH_EVERY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
-/// Time limit for the nodes at the addresses in the settings to answer.
+/// How long to wait for responses after contacting the addresses in the settings.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// Starts the tasks of this module, which run until the node stops.
+/// Starts this module's background tasks, which run until the node stops.
 ///
-/// * `listed`: the addresses in this node's settings; `None` if the settings name no other node.
+/// * `listed`: the peer addresses that are configured in this node's settings, or `None` if there
+///   are none.
 pub(crate) fn spawn<W: World>(peers: &Peers<W>, listed: Option<Board>, fatal: Fatal<W::Runtime>) {
     let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
     open(tell(peers.clone()).boxed());
@@ -38,8 +42,8 @@ pub(crate) fn spawn<W: World>(peers: &Peers<W>, listed: Option<Board>, fatal: Fa
 
 /// Sends the known addresses to each member.
 async fn tell<W: World>(peers: Peers<W>) {
-    // For each member: the last connection, and the edition of the address book that was sent over
-    // it.
+    // For each member, remember which version of the address list was last sent, and over which
+    // connection.
     let mut told: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     loop {
         W::Runtime::sleep(TELL_EVERY).await;
@@ -56,7 +60,7 @@ async fn tell<W: World>(peers: Peers<W>) {
     }
 }
 
-/// Connects to the addresses in the settings while a member is away.
+/// Periodically connects to the configured addresses for as long as any member is unreachable.
 async fn search<W: World>(peers: Peers<W>, board: Board, fatal: Fatal<W::Runtime>) {
     let mut pause = SEARCH_EVERY.0;
     loop {
@@ -72,15 +76,16 @@ async fn search<W: World>(peers: Peers<W>, board: Board, fatal: Fatal<W::Runtime
     }
 }
 
-/// Connects to the addresses of the settings or of discovery. Each greeting contains the current
-/// address of a node.
+/// Connects to the addresses that come from the settings or from discovery. Each node that responds
+/// reports its current address in the handshake.
 ///
-/// * Returns whether a node reports that this node was removed from the cluster.
+/// * Returns true if any of the contacted nodes reports that this node was removed from the
+///   cluster.
 pub(crate) async fn ask<W: World>(peers: &Peers<W>, board: &Board) -> bool {
     let own = peers.hello().address;
     let mut links = Vec::new();
     for seed in board.addresses().iter().filter(|seed| **seed != own) {
-        // One host name can stand for all nodes, so connect to each of its IP addresses.
+        // One host name can resolve to several nodes, so connect to each of its IP addresses.
         let found = W::Runtime::timeout(ANSWER_MAX, peers.world().resolve(seed)).await;
         let places = found.ok().and_then(Result::ok).unwrap_or_default();
         let places = places.into_iter().take(HOST_PLACES_MAX).map(|place| place.to_string());

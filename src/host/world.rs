@@ -1,9 +1,9 @@
 //! Defines everything that a node needs from its environment, as one trait.
 //!
-//! All code of a node uses its environment only through [`World`]. The crate `server` implements
-//! [`World`] with tokio, real sockets and real files. The simulator implements [`World`] with
-//! madsim and a simulated network, disk and clock. Both clocks and all random numbers come from
-//! this trait, so that the simulator can repeat a run from its seed.
+//! A node's code accesses its environment only through the [`World`] trait. The crate `server`
+//! implements [`World`] with tokio, real sockets and real files. The simulator implements [`World`]
+//! with madsim and a simulated network, disk and clock. The monotonic clock, the wall clock and all
+//! random numbers come from this trait, so that the simulator can reproduce a run from its seed.
 
 use std::future::Future;
 use std::io;
@@ -21,28 +21,31 @@ use crate::disk::Disk;
 use crate::message::local::Entry;
 use crate::net::{Datagrams, Listener, Stream};
 
-/// The type of a TCP connection in the [`World`] `W`.
+/// The type that a [`World`] implementation uses for TCP connections.
 pub type StreamOf<W> = <<W as World>::Listener as Listener>::Stream;
-/// The receiving half of a TCP connection in the [`World`] `W`.
+/// The receiving half of a TCP connection.
 pub(crate) type ReaderOf<W> = <StreamOf<W> as Stream>::Reader;
-/// The sending half of a TCP connection in the [`World`] `W`.
+/// The sending half of a TCP connection.
 pub(crate) type WriterOf<W> = <StreamOf<W> as Stream>::Writer;
 
-/// The kinds of small values that a node stores outside its database. Other users of the computer
-/// must not be able to read the values.
+/// Identifies one of the small files that a node keeps outside its database. The files must not be
+/// readable by other users of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kept {
-    /// The secret half of the node's identity key: 32 bytes.
+    /// The private half of the node's identity key pair: 32 bytes.
     NodeKey,
-    /// The data key, which encrypts the keys in the storage: 32 bytes, the same on all members.
+    /// The data key, which encrypts the other keys in the storage. The data key is 32 bytes long
+    /// and is the same on all members.
     DataKey,
-    /// The change of membership that the node has begun and must continue after a restart.
+    /// A pending membership change, such as joining or leaving a cluster, that the node must resume
+    /// after a restart.
     Intent,
-    /// The frames that waited for the log when the node moved its storage to another folder.
+    /// Buffered uplinks that the cluster has not committed yet. Before the node archives its old
+    /// storage, it saves the buffered uplinks in this file so that they are not lost.
     Frames,
 }
 
-/// Gives one node its runtime, network, disk, clocks and random numbers.
+/// Provides one node with its async runtime, network, disk, clocks and random numbers.
 ///
 /// A value of this type is a cheap handle, and all its clones give access to the same network, disk
 /// and clocks.
@@ -56,17 +59,17 @@ pub trait World: Clone + Send + Sync + 'static {
     /// The disk that contains the node's single storage file.
     type Disk: Disk;
 
-    /// Returns the time of both clocks: the monotonic time since this node's start, and the wall
+    /// Returns two clock readings: the monotonic time since this node booted, and the wall-clock
     /// time.
     ///
-    /// The two clocks can advance by different amounts, because the wall clock can jump. The
-    /// monotonic clock never jumps.
+    /// The wall clock can jump, so it does not always advance by the same amount as the monotonic
+    /// clock. The monotonic clock never jumps.
     fn now(&self) -> Now;
 
-    /// Resolves when the monotonic clock of [`World::now`] has reached `at`. Resolves immediately
-    /// if `at` has passed.
+    /// Resolves when the monotonic clock of [`World::now`] reaches the deadline `at`. Resolves
+    /// immediately if the deadline has already passed.
     ///
-    /// The future never resolves before `at`. This function is cancel-safe.
+    /// The future never resolves before the deadline. This function is cancel-safe.
     fn sleep_until(&self, at: Instant) -> impl Future<Output = ()> + Send;
 
     /// Returns 32 new, unpredictable random bytes at each call.
@@ -74,7 +77,7 @@ pub trait World: Clone + Send + Sync + 'static {
 
     /// Binds a UDP socket. If the port is 0, the operating system chooses a port.
     ///
-    /// Errors: errors of the operating system, such as `AddrInUse` if the port is in use.
+    /// Errors: any error from the operating system, such as `AddrInUse` if the port is in use.
     fn bind_datagrams(
         &self,
         address: SocketAddr,
@@ -82,14 +85,15 @@ pub trait World: Clone + Send + Sync + 'static {
 
     /// Binds a TCP listener. If the port is 0, the operating system chooses a port.
     ///
-    /// Errors: errors of the operating system, such as `AddrInUse` if the port is in use.
+    /// Errors: any error from the operating system, such as `AddrInUse` if the port is in use.
     fn bind_listener(
         &self,
         address: SocketAddr,
     ) -> impl Future<Output = io::Result<Self::Listener>> + Send;
 
-    /// Binds the listener for MQTT clients with this index. The world decides whether its
-    /// connections use TLS or WebSocket.
+    /// Binds a listener for MQTT clients. The argument `index` identifies one of the configured
+    /// MQTT listeners. The implementation of this trait decides whether the listener's connections
+    /// use TLS or WebSocket.
     fn bind_mqtt(
         &self,
         index: usize,
@@ -99,71 +103,74 @@ pub trait World: Clone + Send + Sync + 'static {
         self.bind_listener(address)
     }
 
-    /// Finds the IP addresses of `host:port`.
+    /// Resolves `host:port` to IP addresses.
     ///
     /// Errors: if the operating system reports an error, or if the name has no address.
     fn resolve(&self, address: &str) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send;
 
     /// Connects to a TCP listener.
     ///
-    /// Errors: errors of the operating system.
+    /// Errors: any error from the operating system.
     fn connect(
         &self,
         address: SocketAddr,
     ) -> impl Future<Output = io::Result<StreamOf<Self>>> + Send;
 
-    /// Reads a value that was stored with [`World::keep`]. Returns `None` if there is no such
-    /// value.
+    /// Reads one of the small files that [`World::keep`] writes. Returns `None` if the file does
+    /// not exist.
     ///
-    /// The call blocks while a small file is read. Errors: errors of the file system, or an error
-    /// if other users can read the file.
+    /// This call blocks, because it reads a small file synchronously. Errors: a file system error
+    /// occurs, or the file is readable by other users.
     fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>>;
 
-    /// The node calls this function for each log entry that it has applied. The simulator uses this
-    /// function to check the node. Implementations must not call the node from this function.
+    /// A callback that the node invokes after it has applied each log entry. The simulator uses
+    /// this callback to check the node's behaviour. Implementations must not call back into the
+    /// node.
     ///
     /// * `replies`: the replies to the commands in the entry.
-    /// * `state`: the replicated state after the entry.
+    /// * `state`: the replicated state after the entry was applied.
     fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State) {
         let _ = (entry, replies, state);
     }
 
-    /// The node calls this function for each snapshot that replaces its state. Implementations must
-    /// not call the node from this function.
+    /// A callback that the node invokes each time it replaces its state with a snapshot.
+    /// Implementations must not call back into the node.
     fn restored(&self, state: &State) {
         let _ = state;
     }
 
-    /// Receives the reason why the node takes no part in its cluster yet, with advice for the
-    /// operator. The text is empty when the node takes part again. This function must not call the
-    /// node.
+    /// The node calls this method to report why it is not yet participating in its cluster. The
+    /// message includes advice for the operator. When the node is no longer waiting, it calls this
+    /// method with an empty string. Implementations must not call back into the node.
     fn explain(&self, why: &str) {
         let _ = why;
     }
 
-    /// Whether the operator has told a waiting node to continue without its lost cluster. The value
-    /// says whether all devices must activate again.
+    /// Returns `Some` if the operator has told this node to stop waiting for the other members and
+    /// to recover as a new single-node cluster. Otherwise returns `None`. The returned boolean is
+    /// true if all device sessions must be ended, which forces the devices to activate again.
     fn told_to_recover(&self) -> Option<bool> {
         None
     }
 
-    /// Returns the keys of the cookies during and after a rotation. `None` while the node has only
-    /// the cookie of its settings.
+    /// Returns the handshake keys that are derived from the cluster cookies (shared secrets) during
+    /// and after a cookie rotation. Returns `None` if no cookie rotation has stored any keys. The
+    /// node then derives its handshake key from the cluster cookie in its settings.
     fn cookie_keys(&self) -> Option<CookieKeys> {
         None
     }
 
-    /// Takes a step in a rotation of the cookie, and resolves when the step is on the disk and in
-    /// [`World::cookie_keys`].
+    /// Performs one step of rotating the cluster cookie (the nodes' shared secret). The future
+    /// resolves when the result is stored on disk and reflected in [`World::cookie_keys`].
     ///
-    /// Errors: the reason as text for an operator.
+    /// Errors: a message that explains the failure to an operator.
     fn turn_cookie(&self, step: Step) -> impl Future<Output = Result<Report, String>> + Send {
         drop(step);
         async { Err("this node cannot store a cookie".to_owned()) }
     }
 
-    /// Stores a value durably in place of the earlier one. `None` deletes the value.
+    /// Stores a value durably, replacing any previous value. Passing `None` deletes the value.
     ///
-    /// The call blocks while a small file is written and synced.
+    /// This call blocks, because it writes and fsyncs a small file synchronously.
     fn keep(&self, what: Kept, bytes: Option<&[u8]>) -> io::Result<()>;
 }

@@ -1,5 +1,5 @@
-//! Tests one detector with a simulated clock, and detectors in a full mesh on an unreliable
-//! network.
+//! Tests the failure detector. Some tests run a single detector with a simulated clock. Other tests
+//! run a full mesh of nodes on a lossy network.
 
 use super::*;
 
@@ -19,7 +19,8 @@ fn drain(detector: &mut Detector) -> Vec<Effect> {
     std::iter::from_fn(|| detector.poll_effect()).collect()
 }
 
-/// Runs the detector until the time `until`. Returns each effect with its time in milliseconds.
+/// Runs the detector until the time `until`. Returns the detector's outputs, each paired with the
+/// time in milliseconds at which it was produced.
 fn run(detector: &mut Detector, until: Instant) -> Vec<(u64, Effect)> {
     let mut seen = Vec::new();
     while let Some((due, _)) = detector.poll_timeout().filter(|(due, _)| *due <= until) {
@@ -136,20 +137,21 @@ fn only_members_are_watched() {
     assert_eq!(detector.poll_timeout(), None);
 }
 
-/// A message between two nodes of the test network. Each message is also a sign of life of its
-/// sender.
+/// A message between two nodes of the test network. Receiving any message also proves that the
+/// sender is alive.
 #[derive(Clone, Copy)]
 enum Packet {
-    /// A ping to the receiver. If another member has asked the sender for this ping, the field
-    /// names that member.
+    /// A direct or indirect ping. For an indirect ping, the field names the member that requested
+    /// the ping.
     Ping(Option<RaftId>),
     Pong(Option<RaftId>),
     Ask(RaftId),
     Heard(RaftId),
 }
 
-/// Detectors on nodes that are all linked to each other. The simulated nodes send only the messages
-/// of their detectors: pings, answers and questions.
+/// A simulated network of fully connected nodes, each of which runs a failure detector. The
+/// simulated nodes exchange only failure detection messages: pings, requests for indirect pings,
+/// and the responses.
 struct Mesh {
     nodes: BTreeMap<RaftId, Detector>,
     flying: BTreeMap<(Instant, u64), (RaftId, RaftId, Packet)>,
@@ -271,8 +273,8 @@ fn everybody_notices_a_death_in_time_and_a_return_at_once() {
             assert_eq!(*node, 4, "seed {seed}");
             assert!(*when <= Instant::from_secs(60) + TICK + LATENCY * 4, "seed {seed}: {when}");
         }
-        // Node 4 has not crashed, but was cut off from the others. The first ping from node 4 shows
-        // all others that it is back.
+        // Now treat node 4 as having been partitioned from the network, not crashed, and reconnect
+        // it. When node 4 has pinged the other nodes once, they should all report it as alive.
         mesh.dead.clear();
         mesh.ups.clear();
         mesh.nodes.get_mut(&4).unwrap().handle_timeout(Instant::from_secs(120));

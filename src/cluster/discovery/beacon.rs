@@ -1,21 +1,23 @@
-//! The datagram with which a node announces its address to a multicast group.
+//! The discovery beacon, a datagram that a node multicasts to announce its address.
 //!
-//! A beacon has the bytes `TERN`, the version 1, the address as text, and an HMAC-SHA-256 of these
-//! bytes (RFC 2104). The key of the HMAC depends on the cookie and the name of the cluster, so
-//! nodes of other clusters ignore the beacon. A beacon contains no time, because discovery must
-//! work with wrong clocks. A repeated beacon only makes nodes try an address that a real node had.
+//! A discovery beacon consists of the bytes `TERN`, the version (1), the address as text, and an
+//! HMAC-SHA-256 (RFC 2104) over those three fields. The HMAC key is derived from the cluster cookie
+//! and the cluster name, so nodes of other clusters ignore the beacon. The datagram carries no
+//! timestamp, because nodes must be able to discover each other even when their clocks are wrong.
+//! Replaying a discovery beacon is harmless: the receivers merely try to connect to an address that
+//! a genuine node announced earlier.
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::{Digest as _, Sha256};
 
 use crate::identity::PeerAddress;
 
-/// Maximum length of a beacon in bytes. The longest address has 259 bytes.
+/// Maximum length of a discovery beacon, in bytes. The longest address has 259 bytes.
 pub const BEACON_BYTES_MAX: usize = 300;
 const HEAD: &[u8] = b"TERN\x01";
 const TAG_BYTES: usize = 32;
 
-/// The key that authenticates beacons.
+/// The HMAC key for authenticating multicast discovery datagrams.
 #[derive(Clone, PartialEq, Eq)]
 pub struct BeaconKey([u8; 32]);
 
@@ -26,7 +28,8 @@ impl core::fmt::Debug for BeaconKey {
 }
 
 impl BeaconKey {
-    /// Derives the key from the key that represents the cookie in handshakes.
+    /// Derives the HMAC key for discovery beacons from `cookie_key`, the pre-shared key used in
+    /// handshakes between nodes.
     pub fn new(cookie_key: &[u8; 32]) -> Self {
         Self(Sha256::new_with_prefix(b"tern beacon").chain_update(cookie_key).finalize().into())
     }
@@ -35,7 +38,7 @@ impl BeaconKey {
         Hmac::new_from_slice(&self.0).expect("HMAC takes keys of any length").chain_update(bytes)
     }
 
-    /// Returns the beacon that announces `address`.
+    /// Builds an authenticated discovery beacon that announces `address`.
     pub fn seal(&self, address: &str) -> Vec<u8> {
         let mut beacon = [HEAD, address.as_bytes()].concat();
         let tag = self.mac(&beacon).finalize().into_bytes();
@@ -43,7 +46,8 @@ impl BeaconKey {
         beacon
     }
 
-    /// Returns the address in a beacon; `None` if the datagram is no beacon of this cluster.
+    /// Returns the address announced in a datagram, or `None` if the datagram is not a valid
+    /// discovery beacon for this cluster.
     pub fn open(&self, datagram: &[u8]) -> Option<PeerAddress> {
         if datagram.len() > BEACON_BYTES_MAX {
             return None;

@@ -1,13 +1,14 @@
-//! Decides what a node makes of the addresses that DNS, multicast, etcd or Kubernetes give it.
+//! Processes the peer addresses that a node discovers through DNS, multicast, etcd or Kubernetes.
 //!
-//! An address from discovery is only a hint. The node that answers at the address must prove that
-//! it knows the cookie, and then describes itself. No answer of discovery removes a member.
+//! A discovered address is only a hint. The node at a discovered address must first prove that it
+//! knows the cluster cookie. That node then sends its status. A member is never removed from the
+//! cluster because of a discovery result.
 //!
-//! [`crate::founding`] lets the nodes that have found each other become one cluster. Two groups
-//! that did not find each other in time can each found a cluster. [`judge`] decides what happens
-//! when two such clusters meet.
+//! [`crate::founding`] forms one cluster out of the nodes that have discovered each other. If two
+//! groups of nodes do not discover each other in time, each group might create its own cluster.
+//! [`judge`] decides what happens when two separately created clusters discover each other.
 //!
-//! * [`beacon`]: the datagram of discovery by multicast.
+//! * [`beacon`]: the datagram used for multicast discovery.
 
 pub mod beacon;
 
@@ -18,31 +19,34 @@ use minicbor::{Decode, Encode};
 
 use crate::identity::PeerAddress;
 
-/// Maximum number of addresses in one answer. A node connects to each address.
+/// Maximum number of addresses in the result of one discovery lookup. A node opens a connection to
+/// every address that it discovers.
 pub const ADDRESSES_MAX: usize = 64;
-/// A node forgets an address that was not announced for this long.
+/// A discovered address expires if it is not announced again within this time.
 const FORGET_AFTER: Duration = Duration::from_secs(10);
 
-/// One answer of discovery.
+/// The result of one lookup of peer addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Finding {
-    /// The addresses at which nodes may listen, in any order.
+    /// The addresses at which nodes might be listening, in no particular order.
     pub addresses: Vec<PeerAddress>,
-    /// The reason why this node must not found a cluster now, as text for an operator.
+    /// An operator-facing explanation of why this node must not create a new cluster right now.
     pub obstacle: Option<String>,
 }
 
-/// What a node remembers of the answers of discovery.
+/// The latest results of a node's discovery lookups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answers {
-    /// The last usable answer; `None` before the first one.
+    /// The result of the last successful discovery lookup, or `None` if no lookup has succeeded
+    /// yet.
     last: Option<Finding>,
     error: Option<String>,
 }
 
 impl Answers {
-    /// Records an answer, or the reason why there was none. After an error, the addresses of the
-    /// last usable answer stay. An answer with more than [`ADDRESSES_MAX`] addresses is an error.
+    /// Records the result of a discovery lookup, or the reason why the lookup failed. When a lookup
+    /// fails, the addresses from the last successful lookup are kept. A result with more than
+    /// [`ADDRESSES_MAX`] addresses is treated as a failed lookup.
     pub fn handle_answer(&mut self, answer: Result<Finding, String>) {
         let answer = answer.and_then(|mut finding| {
             finding.addresses.sort();
@@ -61,18 +65,19 @@ impl Answers {
         }
     }
 
-    /// The addresses of the last usable answer, sorted and without duplicates.
+    /// Returns the addresses from the last successful discovery lookup, sorted and deduplicated.
     pub fn addresses(&self) -> &[PeerAddress] {
         self.last.as_ref().map_or(&[], |finding| &finding.addresses)
     }
 
-    /// The reason why the last attempt brought no usable answer; `None` if it brought one.
+    /// Returns the error from the most recent discovery lookup, or `None` if that lookup succeeded.
     pub fn error(&self) -> Option<&str> {
         self.error.as_deref()
     }
 
-    /// Returns why this node must not found a cluster now; `None` if it may. While discovery does
-    /// not answer, the node cannot know whether a cluster exists.
+    /// Returns the reason why this node must not create a new cluster right now, or `None` if it is
+    /// allowed to. Before the first discovery result, and while lookups are failing, the node
+    /// cannot tell whether a cluster already exists.
     pub fn obstacle(&self) -> Option<&str> {
         match (&self.error, &self.last) {
             (Some(error), _) => Some(error),
@@ -87,7 +92,7 @@ impl Answers {
 pub struct Heard(BTreeMap<PeerAddress, Instant>);
 
 impl Heard {
-    /// Records an address. A full list loses the address that was silent longest.
+    /// Records an address. If the list is full, the least recently announced address is evicted.
     pub fn note(&mut self, now: Instant, address: PeerAddress) {
         self.0.insert(address, now);
         if self.0.len() > ADDRESSES_MAX {
@@ -103,49 +108,54 @@ impl Heard {
     }
 }
 
-/// How a node that uses discovery describes itself to the nodes that it meets.
+/// The status that a node reports to the peers that it has discovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Posture {
-    /// The node has no cluster, or does not know the content of its cluster yet.
+    /// The node does not belong to a cluster, or has not loaded its cluster's replicated state yet.
     #[n(0)]
     Seeking,
-    /// Nothing was stored in the node's cluster since the founding.
+    /// The node belongs to a cluster that has never stored any user data.
     #[n(1)]
     Empty,
-    /// The node's cluster has data of its users.
+    /// The node belongs to a cluster that stores user data.
     #[n(2)]
     InUse,
-    /// The node has left a cluster, and takes no part in discovery.
+    /// The node has left a cluster and does not take part in discovery.
     #[n(3)]
     Apart,
 }
 
-/// A cluster, as one of its members describes it.
+/// Summary of a cluster, as reported by one of its members during discovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Party {
     /// Identifier of the cluster.
     pub cluster_id: [u8; 16],
     /// Number of members.
     pub members: u32,
-    /// Whether the cluster has data.
+    /// Whether the cluster stores any data.
     pub posture: Posture,
 }
 
-/// What a member does when discovery leads it to another cluster.
+/// The action that a member takes when it discovers a different cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meeting {
-    /// Nothing. The other cluster may come to this one.
+    /// Do nothing. If a merge is needed, the other cluster will dissolve, and its nodes will join
+    /// this node's cluster.
     Stay,
-    /// This cluster ends, and its members join the other one.
+    /// Dissolve this node's cluster, so that its nodes can join the discovered cluster.
     Dissolve,
-    /// Both clusters have data, so only an operator can choose between them.
+    /// Both clusters contain user data, and a merge would discard one cluster's data. An operator
+    /// must decide which cluster to keep.
     Alert,
 }
 
-/// Decides what the cluster `ours` does about the cluster `theirs`. At most one of two clusters
-/// dissolves, and never one with data. Of two empty clusters, the one with more members stays, or
-/// else the one with the smaller identifier.
+/// Decides how this node's cluster (`ours`) reacts to discovering another cluster (`theirs`). To
+/// merge two clusters, one cluster shuts down, and its nodes join the other cluster. At most one of
+/// the two clusters shuts down. A cluster that stores user data is never dissolved in favour of
+/// another cluster. When two clusters without user data merge, the cluster with fewer members shuts
+/// down. If neither cluster stores user data and both have the same size, the cluster with the
+/// higher ID shuts down.
 pub fn judge(ours: &Party, theirs: &Party) -> Meeting {
     let rank = |one: &Party| (one.members, core::cmp::Reverse(one.cluster_id));
     match (ours.posture, theirs.posture) {

@@ -1,11 +1,13 @@
-//! Lets the seed nodes agree on one genesis, the first state of the cluster, by single-decree
-//! Paxos. This module contains the Paxos acceptor and proposer of one node, and uses no clock.
+//! Single-decree Paxos, which the seed nodes use to agree on the initial state of a new cluster.
+//! The agreed value is called the founding record (`Genesis`). This module implements one node's
+//! Paxos acceptor and proposer, and does not depend on time.
 //!
 //! The algorithm follows "Paxos Made Simple" (Lamport 2001), section 2.2. A Paxos promise or vote
-//! must be on disk before another node learns of it. A node sends a message only after all writes
-//! on which the message depends are on disk. The proposer is also an acceptor, so its own promise
-//! must be on disk too. A node never uses a ballot twice, even after a restart, because its own
-//! promise is on disk. The model checker runs the code of this module.
+//! must be on disk before another node learns of it. A node therefore holds back each message until
+//! the disk writes that the message depends on have completed. A proposer also acts as an acceptor,
+//! so the promise that it makes to itself must be persisted too. A proposer writes each new ballot
+//! number to disk before using it, so it never reuses a ballot number, even after a restart. The
+//! model checker runs this module's code directly, rather than a separate model of the algorithm.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,29 +16,30 @@ use minicbor::{Decode, Encode};
 use super::message::{Ballot, Genesis, Message, ROUND_MAX, Vote, encode};
 use crate::identity::NodeKey;
 
-/// Version of the encoding of [`Memory`]. The version of the encoding is the first byte of the
-/// stored record.
+/// Version of the on-disk format of the Paxos acceptor's state ([`Memory`]). The version number is
+/// the first byte of the stored state.
 const VERSION: u8 = 1;
 
-/// The reasons why the node's stored Paxos record cannot be used. The node must not start without
-/// its stored record, because it would forget its Paxos promises.
+/// The reasons why a node cannot load its Paxos state from disk. A node that cannot load its Paxos
+/// state must not start, because it would forget its promises.
 #[derive(Debug, thiserror::Error)]
 pub enum MemoryError {
-    /// The stored record is damaged.
+    /// The Paxos state on disk is corrupt.
     #[error(
         "the record of the founding is damaged: this node may have voted and must not vote again; \
          set its data folder aside, it then joins with a new identity"
     )]
     Damaged(#[from] minicbor::decode::Error),
-    /// A newer version of Tern wrote the stored record.
+    /// The Paxos state on disk was written by a newer version of Tern.
     #[error("the record of the founding has version {0}, this program knows {VERSION}: upgrade it")]
     Version(u8),
 }
 
-/// The data that a Paxos acceptor must never forget.
+/// The state that a Paxos acceptor must persist across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub(super) struct Memory {
-    /// The highest ballot that this acceptor has promised. The acceptor refuses all lower ballots.
+    /// The highest ballot that this acceptor has promised. The acceptor rejects any ballot lower
+    /// than the promised ballot.
     #[n(0)]
     pub(super) promised: Option<Ballot>,
     #[n(1)]
@@ -68,32 +71,35 @@ pub(super) enum Output {
     Send { to: NodeKey, message: Message },
 }
 
-/// A summary of the state. The caller compares two summaries to find out whether an input has
-/// changed the state.
+/// A summary of this node's Paxos state. The summary holds the highest promised ballot and a flag
+/// that is set while the node acts as proposer. The caller reads this value before and after
+/// handling an input, to detect whether the input changed anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Standing {
     pub(super) promised: Option<Ballot>,
     pub(super) is_attempting: bool,
 }
 
-/// A message or report that the node delays until its latest write is on disk.
+/// An output that is held back until the node's latest disk write has completed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Held {
-    /// This node has learnt the decision.
+    /// This node has learned which value Paxos chose.
     Learnt,
-    /// This node's promise for its own ballot, and its earlier vote if there is one.
+    /// The promise that this node's acceptor sends to the proposer on the same node. The promise
+    /// includes the node's previous vote, if any.
     OwnPromise(Ballot, Option<Vote>),
     OwnVote(Ballot),
     Reply(NodeKey, Message),
 }
 
-/// A ballot that this node has opened as proposer.
+/// The state of a Paxos ballot that this node has started.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Attempt {
     ballot: Ballot,
     peers: BTreeSet<NodeKey>,
     promises: BTreeMap<NodeKey, Option<Vote>>,
-    /// The genesis that this node proposes; `None` until phase 1 of the ballot has ended.
+    /// The value that this node proposes in Paxos phase 2. The field is `None` until phase 1 is
+    /// complete.
     genesis: Option<Genesis>,
     votes: BTreeSet<NodeKey>,
 }
@@ -103,7 +109,7 @@ pub(super) struct Decree {
     me: NodeKey,
     majority: usize,
     memory: Memory,
-    /// The highest round in any refusal that this node has received.
+    /// The highest Paxos round number reported in any rejection that this node has received.
     round_seen: u64,
     token_issued: u64,
     token_persisted: u64,
@@ -145,14 +151,14 @@ impl Decree {
         Standing { promised: self.memory.promised, is_attempting: self.attempt.is_some() }
     }
 
-    /// Returns whether a ballot of this node is in progress.
+    /// Returns whether this node is currently running a Paxos ballot as proposer.
     pub(super) fn is_attempting(&self) -> bool {
         self.attempt.is_some()
     }
 
-    /// Returns the nodes that have sent a promise for this node's ballot. The second returned value
-    /// says whether all asked nodes have sent a promise. Returns `None` outside phase 1 of a
-    /// ballot, and before a majority has sent a promise.
+    /// Returns the nodes that have sent a promise for this node's ballot. The returned flag is
+    /// `true` if all recipients of the `Prepare` message have sent a promise. Returns `None` unless
+    /// the ballot is in Paxos phase 1 and a majority of the nodes have sent promises.
     pub(super) fn promisers(&self) -> Option<(BTreeSet<NodeKey>, bool)> {
         let attempt = self.attempt.as_ref().filter(|attempt| attempt.genesis.is_none())?;
         let promisers: BTreeSet<_> = attempt.promises.keys().copied().collect();
@@ -160,8 +166,9 @@ impl Decree {
         (promisers.len() >= self.majority).then_some((promisers, all))
     }
 
-    /// Opens a ballot whose round is higher than any round that this node has seen. The node sends
-    /// the ballot to its peers when its own promise is on disk.
+    /// Starts a Paxos ballot with a higher round number than any that this node has seen. The node
+    /// first writes the new ballot number to disk, and only then sends the Paxos `Prepare` message
+    /// to its peers.
     pub(super) fn begin(&mut self, peers: BTreeSet<NodeKey>) {
         let promised = self.memory.promised.map_or(0, |ballot| ballot.round);
         let ballot = Ballot { round: promised.max(self.round_seen) + 1, by: self.me };
@@ -180,8 +187,8 @@ impl Decree {
         self.hold(Held::OwnPromise(ballot, self.memory.accepted.clone()));
     }
 
-    /// Sets the number of votes for the next ballot. The number must stay a majority of all nodes
-    /// that can vote.
+    /// Sets the number of votes that the next Paxos ballot needs to succeed. The caller must ensure
+    /// that the required number of votes is more than half of all eligible voters.
     pub(super) fn need(&mut self, majority: usize) {
         self.majority = majority;
     }
@@ -190,9 +197,10 @@ impl Decree {
         self.attempt = None;
     }
 
-    /// Ends phase 1 of the ballot and proposes a genesis. If acceptors have already accepted a
-    /// genesis, the node proposes the one with the highest ballot. If no acceptor has accepted a
-    /// genesis, the node proposes `fresh`.
+    /// Completes Paxos phase 1 and starts phase 2 by proposing a value, the new cluster's founding
+    /// record. If any acceptor has already accepted a proposal, the node proposes the accepted
+    /// value with the highest ballot. If no acceptor has accepted a proposal yet, the node proposes
+    /// the value passed in by the caller.
     pub(super) fn propose(&mut self, fresh: Genesis) {
         if self.promisers().is_none() {
             return;
@@ -200,8 +208,8 @@ impl Decree {
         let Some(attempt) = &mut self.attempt else { return };
         let ballot = attempt.ballot;
         if self.memory.promised != Some(ballot) {
-            // This node has meanwhile promised a higher ballot of another node, so its own ballot
-            // has failed.
+            // This node's ballot has failed, because in the meantime this node has made a promise
+            // to another proposer with a higher ballot.
             self.attempt = None;
             return;
         }
@@ -247,7 +255,8 @@ impl Decree {
         }
     }
 
-    /// Call this when the record with the number `token` and all earlier records are on disk.
+    /// Call this method when the write identified by `token` and all earlier writes have reached
+    /// the disk.
     pub(super) fn persisted(&mut self, token: u64) {
         self.token_persisted = self.token_persisted.max(token.min(self.token_issued));
         while self.held.front().is_some_and(|(token, _)| *token <= self.token_persisted) {
@@ -261,8 +270,7 @@ impl Decree {
         if self.memory.decided.is_some() {
             self.answer_decided(from);
         } else if ballot.by != from {
-            // The node ignores a `Prepare` message that comes from another node than the ballot's
-            // proposer.
+            // Ignore a `Prepare` message whose sender is not the ballot's proposer.
         } else if let Some(promised) = self.memory.promised.filter(|p| *p > ballot) {
             self.send(from, Message::Refuse { ballot, promised });
         } else {
@@ -280,8 +288,7 @@ impl Decree {
         if self.memory.decided.is_some() {
             self.answer_decided(from);
         } else if ballot.by != from {
-            // The node ignores an `Accept` message that comes from another node than the ballot's
-            // proposer.
+            // Ignore an `Accept` message whose sender is not the ballot's proposer.
         } else if let Some(promised) = self.memory.promised.filter(|p| *p > ballot) {
             self.send(from, Message::Refuse { ballot, promised });
         } else {
@@ -307,8 +314,9 @@ impl Decree {
         }
     }
 
-    /// Stores the decision, and then reports it. A second, different decision must come from
-    /// another cluster, so the node ignores it.
+    /// Persists the value that Paxos chose, and then reports it. Paxos chooses only one value. If a
+    /// peer later announces a second Paxos result, the peer must be describing another cluster, so
+    /// this node ignores the announcement.
     fn decide(&mut self, genesis: Genesis) {
         if self.memory.decided.is_none() {
             self.memory.decided = Some(genesis);
@@ -333,13 +341,15 @@ impl Decree {
         self.outputs.push_back(Output::Persist { token: self.token_issued, bytes });
     }
 
-    /// Delays an output until the node's last write is on the disk.
+    /// Delays an action until the node's latest disk write has completed. For example, the node
+    /// waits for the disk before it sends a Paxos response or counts its own vote.
     fn hold(&mut self, held: Held) {
         if self.token_persisted == self.token_issued {
             self.release(held);
         } else if !self.held.iter().any(|(_, other)| *other == held) {
-            // If a peer repeats its question before the write ends, the node still sends only one
-            // answer. A slow disk would otherwise cause a long queue of identical answers.
+            // If a peer repeats its request while the disk write is pending, queue only one
+            // response. Otherwise, on a slow disk, every retry by the peer would add another copy
+            // of the same response to the queue.
             self.held.push_back((self.token_issued, held));
         }
     }
@@ -370,8 +380,9 @@ impl Decree {
     }
 }
 
-/// The model checker compares the states of nodes by this hash. The hash includes the writes in
-/// progress, but not the number of finished writes.
+/// Computes the hash that the model checker uses to compare node states. The hash includes the
+/// number of pending disk writes, but not the total number of writes, so that equivalent states
+/// have the same hash.
 #[cfg(test)]
 impl core::hash::Hash for Decree {
     fn hash<H: core::hash::Hasher>(&self, hasher: &mut H) {

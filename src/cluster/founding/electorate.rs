@@ -1,4 +1,4 @@
-//! Says which nodes vote when a cluster is founded, and how many votes are needed.
+//! Defines which nodes vote on creating a new cluster, and how many votes are needed.
 
 use clock::Duration;
 use sha2::{Digest as _, Sha256};
@@ -6,26 +6,32 @@ use sha2::{Digest as _, Sha256};
 use super::SeedList;
 use crate::identity::PeerAddress;
 
-/// Time for which a majority of the seeds waits for the Hello of the other seeds. Nodes that were
-/// found by discovery wait this long even if all expected nodes are there, because more may come.
+/// How long a node waits for a `Hello` from the remaining seed nodes after a majority of the seeds
+/// have connected. With automatic discovery, a node waits for `SIGHT` after the expected number of
+/// nodes (`cluster.expect`) have connected. The wait gives any additional nodes time to connect.
 pub const SIGHT: Duration = Duration::from_secs(1);
-/// Time for which nodes that were found by discovery wait for expected nodes that are missing. A
-/// node that is alone also waits this long, so that an existing cluster can find it.
+/// The time that a node waits for more peers if automatic discovery has found fewer nodes than
+/// expected. A node also waits this long before it creates a single-node cluster, because it might
+/// yet discover an existing cluster.
 pub const LONG_SIGHT: Duration = Duration::from_secs(5);
 
-/// The nodes that can vote when a cluster is founded.
+/// The set of nodes that are eligible to vote on creating a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Electorate {
-    /// The nodes at these addresses.
+    /// Only the nodes at the listed seed addresses are eligible to vote.
     Seeds(SeedList),
-    /// Any nodes without a cluster that expect this number of nodes, from 1 to
-    /// [`super::SEEDS_MAX`]. If no more nodes than that start, they found one cluster at most,
-    /// whichever of them find each other.
+    /// Any discovered node is allowed to vote on creating the new cluster, unless the node already
+    /// belongs to a cluster. All voters must have the same `cluster.expect` setting. The value is
+    /// the expected number of nodes, from 1 to [`super::SEEDS_MAX`]. At most one cluster is
+    /// created, regardless of which nodes discover each other. However, if the operator starts more
+    /// than `cluster.expect` nodes, they might create several clusters.
     Expected(usize),
 }
 
 impl Electorate {
-    /// The hash that nodes compare, because only nodes with the same electorate vote together.
+    /// Returns a hash of the seed list. With automatic discovery, there is no seed list, so the
+    /// expected cluster size is hashed instead. Two nodes try to create a cluster together only if
+    /// this function returns the same hash on both.
     pub fn hash(&self) -> [u8; 32] {
         match self {
             Self::Seeds(list) => list.hash(),
@@ -33,10 +39,12 @@ impl Electorate {
         }
     }
 
-    /// Number of votes that found a cluster.
+    /// Returns the number of votes needed to create a new cluster.
     ///
-    /// * `present`: number of voting nodes that this node sees, itself included. If there are more
-    ///   nodes than expected, a majority of them is needed.
+    /// * `present`: the number of available voters, that is, this node plus the voters that it is
+    ///   connected to. With automatic discovery, creating a cluster needs votes from a majority of
+    ///   the expected number of nodes. If more nodes are connected than expected
+    ///   (`cluster.expect`), creating a cluster needs a majority of the connected nodes.
     pub fn majority(&self, present: usize) -> usize {
         match self {
             Self::Seeds(list) => list.majority(),
@@ -51,7 +59,8 @@ impl Electorate {
         }
     }
 
-    /// How long `present` nodes wait for further nodes before they open a ballot.
+    /// Returns how long to wait for more nodes before starting a Paxos ballot, given the number of
+    /// connected voters (`present`).
     pub(super) fn sight(&self, present: usize) -> Duration {
         match self {
             Self::Seeds(list) if present == list.addresses().len() => Duration::ZERO,

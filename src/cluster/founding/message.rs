@@ -1,7 +1,8 @@
-//! Messages between nodes that have no cluster yet, and the genesis on which these nodes agree.
+//! Defines the messages that nodes exchange to create a cluster. This module also defines the
+//! founding record (`Genesis`), which describes the new cluster's initial state.
 //!
-//! [`MESSAGE_LEN_MAX`] limits the length of a message. [`MessageError`] lists the limits for the
-//! lists and texts in a message.
+//! [`MESSAGE_LEN_MAX`] limits the length of a message. [`MessageError`] documents the size limits
+//! for the lists and strings inside a message.
 
 use minicbor::{Decode, Encode};
 
@@ -9,70 +10,75 @@ use super::seeds::SEEDS_MAX;
 use crate::RaftId;
 use crate::identity::NodeKey;
 
-/// Maximum length of an encoded message or Hello, in bytes.
+/// Maximum length of an encoded `Message` or `Hello`, in bytes.
 pub const MESSAGE_LEN_MAX: usize = 16_384;
 /// Maximum length of a voter's name or address, in bytes.
 pub const LABEL_MAX: usize = 300;
 /// Maximum length of an encrypted data key, in bytes.
 pub const SEALED_KEY_MAX: usize = 1_024;
-/// The highest round that a node accepts in a ballot. Rounds of ballots rise one by one, so a
-/// correct node never reaches the highest round.
+/// The highest round number that a node accepts in a Paxos ballot. Each new Paxos attempt increases
+/// the round number by only one, so a correctly working node never reaches this limit.
 pub const ROUND_MAX: u64 = u32::MAX as u64;
 
-/// The reasons why some bytes are not a valid message.
+/// The reasons why received bytes can be rejected as an invalid message.
 #[derive(Debug, thiserror::Error)]
 pub enum MessageError {
-    /// The bytes do not have the encoding of a message.
+    /// The bytes cannot be decoded as a message.
     #[error("not a message of the founding")]
     Encoding(#[from] minicbor::decode::Error),
-    /// The list of voters is empty, longer than [`SEEDS_MAX`], not sorted by key, or not numbered
-    /// 1..k.
+    /// The voter list is empty, is longer than [`SEEDS_MAX`], is not sorted by identity key, or is
+    /// not numbered consecutively from 1.
     #[error("the voters of a genesis are 1..k in the order of their keys, at most {SEEDS_MAX}")]
     Voters,
     /// A name, an address, a key or the whole message is too long.
     #[error("too long")]
     TooLong,
-    /// The round of a ballot is above [`ROUND_MAX`].
+    /// The round number of a Paxos ballot exceeds [`ROUND_MAX`].
     #[error("the round of a ballot is beyond {ROUND_MAX}")]
     Round,
 }
 
-/// One of the first voters of the new cluster.
+/// One of the initial Raft voters of a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Voter {
-    /// The voter's Raft id. The Raft ids of the voters are 1..k, in the order of their keys.
+    /// The voter's Raft id. The initial voters are sorted by identity key and then assigned
+    /// consecutive Raft ids, starting at 1.
     #[n(0)]
     pub raft_id: RaftId,
-    /// The key that identifies the voter.
+    /// The voter's identity key.
     #[n(1)]
     pub key: NodeKey,
-    /// Name of the voter; only the key identifies a voter.
+    /// The voter's name. The name is only a label, because voters are identified by their keys.
     #[n(2)]
     pub name: String,
-    /// Address of the voter; only the key identifies a voter.
+    /// The voter's network address. A voter is identified by its key, not by its address.
     #[n(3)]
     pub address: String,
 }
 
-/// The first state of a new cluster: its identifier, its voters and its data key. All voters
-/// initialise Raft with the same genesis.
+/// The initial state of a new cluster, called its founding record. The record contains the
+/// cluster's identifier, initial voters and data key. Every initial voter initialises Raft from an
+/// identical copy of this record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Genesis {
-    /// The cluster's identifier, drawn at random by the proposer.
+    /// The cluster's identifier, generated randomly by the Paxos proposer.
     #[n(0)]
     #[cbor(with = "minicbor::bytes")]
     pub cluster_id: [u8; 16],
-    /// The voters, in the order of their keys.
+    /// The initial voters, sorted by identity key.
     #[n(1)]
     pub voters: Vec<Voter>,
-    /// The cluster's data key, encrypted by the proposer.
+    /// The data key, with which the cluster encrypts stored secrets. This field stores the key in
+    /// encrypted form. The key that decrypts the field is derived from the cluster cookie, the
+    /// secret that all nodes share.
     #[n(2)]
     #[cbor(with = "minicbor::bytes")]
     pub sealed_key: Vec<u8>,
 }
 
 impl Genesis {
-    /// The Raft id of the node with this key; `None` if the node is not a voter.
+    /// Returns the Raft id of the node with the given identity key, or `None` if that node is not
+    /// an initial voter.
     pub fn raft_id(&self, key: NodeKey) -> Option<RaftId> {
         self.voters.iter().find(|voter| voter.key == key).map(|voter| voter.raft_id)
     }
@@ -97,98 +103,111 @@ fn check_labels(name: &str, address: &str) -> Result<(), MessageError> {
     Ok(())
 }
 
-/// Identifies a Paxos proposal. Ballots are ordered by round, and then by the key of the proposer.
+/// Identifies a Paxos proposal. Paxos ballots are ordered by round number, and then by the
+/// proposer's identity key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Ballot {
-    /// The round of the ballot, counted from 1.
+    /// The round number of the Paxos ballot, starting at 1.
     #[n(0)]
     pub round: u64,
-    /// The key of the proposer. Two nodes never have the same ballot, because a ballot contains the
-    /// key of its proposer.
+    /// The identity key of the node that proposes the ballot. Paxos requires unique ballot numbers,
+    /// so each ballot number includes the identity of the proposing node.
     #[n(1)]
     pub by: NodeKey,
 }
 
-/// A genesis that a Paxos acceptor has accepted, and the ballot in which it was proposed.
+/// A proposal that a Paxos acceptor has accepted, consisting of a ballot number and a cluster
+/// founding record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Vote {
-    /// The ballot in which the acceptor accepted the genesis.
+    /// The Paxos ballot in which the acceptor accepted the proposal.
     #[n(0)]
     pub ballot: Ballot,
-    /// The accepted genesis.
+    /// The proposal that the acceptor voted for. The proposal is a founding record, which describes
+    /// the initial state of the new cluster.
     #[n(1)]
     pub genesis: Genesis,
 }
 
-/// A message for the founding of a cluster. The sender or the receiver has no cluster yet.
+/// A Paxos message. Before Raft is running, nodes use Paxos to agree on the initial state of a new
+/// cluster (its founding record). At least one of the two communicating nodes does not belong to a
+/// cluster yet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Message {
-    /// Asks the receiver for the decision. A receiver that knows no decision does not answer.
+    /// Asks a peer for the outcome of the Paxos vote on creating the cluster. The peer responds
+    /// only if it knows the result of the Paxos vote.
     #[n(0)]
     Ask,
-    /// Phase 1a: asks the receiver to promise that it will accept no lower ballot.
+    /// Paxos phase 1a: asks the receiver to promise not to accept any ballot lower than the given
+    /// ballot.
     #[n(1)]
     Prepare {
-        /// The ballot that the receiver shall promise.
+        /// The Paxos ballot number that the proposer is preparing.
         #[n(0)]
         ballot: Ballot,
     },
-    /// Phase 1b: the sender promises to accept no lower ballot.
+    /// Paxos phase 1b: the sender promises not to accept any ballot lower than the given ballot.
     #[n(2)]
     Promise {
-        /// The ballot that the sender has promised.
+        /// The ballot number from the `Prepare` message that this promise responds to.
         #[n(0)]
         ballot: Ballot,
-        /// The sender's earlier vote for a genesis, if there is one.
+        /// The Paxos proposal that the sender has previously accepted, if any.
         #[n(1)]
         accepted: Option<Vote>,
     },
-    /// The sender refuses the ballot, because it has promised a higher one.
+    /// Rejects a Paxos `Prepare` or `Accept` request, because the acceptor has already promised a
+    /// higher ballot.
     #[n(3)]
     Refuse {
-        /// The ballot that the sender refuses.
+        /// The ballot number of the rejected Paxos request.
         #[n(0)]
         ballot: Ballot,
-        /// The higher ballot that the sender has promised.
+        /// The highest ballot number that the acceptor has promised.
         #[n(1)]
         promised: Ballot,
     },
-    /// Phase 2a: asks the receiver to accept the proposed genesis.
+    /// Paxos phase 2a: asks the receiver to accept a proposal.
     #[n(4)]
     Accept {
-        /// The ballot and the genesis that the receiver shall accept.
+        /// The Paxos proposal to accept, consisting of a ballot number and the proposed value.
         #[n(0)]
         vote: Vote,
     },
-    /// Phase 2b: the sender has accepted the genesis.
+    /// Paxos phase 2b: the sender has accepted the proposal.
     #[n(5)]
     Accepted {
-        /// The ballot in which the sender has accepted the genesis.
+        /// The ballot number of the Paxos proposal that the sender has accepted.
         #[n(0)]
         ballot: Ballot,
     },
-    /// A majority has accepted this genesis, so the decision can never change.
+    /// Announces the outcome of Paxos: a majority of the nodes have accepted the same proposal, so
+    /// the choice is final.
     #[n(6)]
     Decided {
-        /// The genesis on which the nodes have decided.
+        /// The value that Paxos has chosen: the founding record of the new cluster. The record
+        /// contains the cluster's identifier, its initial voters, and the key that encrypts its
+        /// stored secrets.
         #[n(0)]
         genesis: Genesis,
     },
-    /// The sender is a member of a cluster, but does not know the genesis of that cluster.
+    /// Tells the receiver that a cluster already exists. A member normally responds with `Decided`,
+    /// which contains the cluster's initial state (its founding record). A member sends `Elsewhere`
+    /// instead of `Decided` if it has no copy of the cluster's founding record.
     #[n(7)]
     Elsewhere {
         /// Identifier of the sender's cluster.
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
         cluster_id: [u8; 16],
-        /// The address at which the receiver can ask for admission.
+        /// The address to which the receiver can send a request to join the sender's cluster.
         #[n(1)]
         address: String,
     },
 }
 
 impl Message {
-    /// Reads a message that a peer has sent.
+    /// Decodes and validates a message received from a peer.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, MessageError> {
         let message: Self = decode_bounded(bytes)?;
         message.check()?;
@@ -228,7 +247,7 @@ fn check_vote(vote: &Vote) -> Result<(), MessageError> {
     vote.genesis.check()
 }
 
-/// What a node reports about itself when a link opens.
+/// The greeting in which a node introduces itself when a peer connection is established.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Hello {
     /// The node's name.
@@ -241,21 +260,21 @@ pub struct Hello {
     #[n(2)]
     #[cbor(with = "minicbor::bytes")]
     pub seeds: [u8; 32],
-    /// Identifier of the cluster that the node is a member of; `None` if it has no cluster yet.
+    /// The identifier of the node's cluster, or `None` if the node has no cluster yet.
     #[n(3)]
     #[cbor(with = "minicbor::bytes")]
     pub cluster: Option<[u8; 16]>,
 }
 
 impl Hello {
-    /// Reads a Hello that a peer has sent.
+    /// Decodes and validates a `Hello` received from a peer.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, MessageError> {
         let hello: Self = decode_bounded(bytes)?;
         check_labels(&hello.name, &hello.address)?;
         Ok(hello)
     }
 
-    /// Returns the encoded Hello.
+    /// Returns the encoded `Hello`.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }

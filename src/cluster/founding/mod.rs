@@ -1,34 +1,48 @@
-//! Founds a cluster: empty nodes that start together become exactly one cluster.
+//! Cluster bootstrap: makes a group of new nodes form exactly one cluster.
 //!
-//! All nodes have the same list of seeds. The seeds agree on one [`Genesis`] by single-decree
-//! Paxos, with a majority of the list. The genesis lists the voters, which start Raft with it.
-//! Every other node asks the cluster for admission. Nodes that find each other by discovery have no
-//! list. Each of them is a seed, and they need a majority of the number of nodes that they expect.
+//! All nodes are configured with the same list of seed nodes. The seed nodes use single-decree
+//! Paxos to agree on the cluster's founding record, the [`Genesis`]. The quorum is a majority of
+//! the configured seed nodes. The founding record contains the list of the cluster's initial Raft
+//! voters. Each of these voters starts Raft with that list. A node that is not an initial voter
+//! asks to join the cluster after the cluster has been created. Nodes that use automatic discovery
+//! have no configured list of seed nodes. With automatic discovery, any node can take part in the
+//! Paxos vote, and a quorum is a majority of the expected cluster size.
 //!
 //! This module does no I/O: it takes [`Hello`]s and [`Message`]s of authenticated peers, and
-//! returns [`Effect`]s. The network can lose, repeat and reorder messages. Duties of the caller:
+//! returns [`Effect`]s. The network is allowed to lose, duplicate and reorder messages. The caller
+//! has the following responsibilities:
 //!
-//! * Drain [`Founding::poll_effect`] after each call.
+//! * After calling any method, call [`Founding::poll_effect`] until it returns `None`.
 //! * Write and sync the bytes of [`Effect::Persist`] before calling [`Founding::handle_persisted`].
-//!   A node that loses its persisted bytes could vote twice.
-//! * Send [`Founding::hello`] when a link opens, and again on all links when the founding has
-//!   ended. A node that did not take part in the vote learns of the new cluster only from a Hello.
+//!   A node that loses this data forgets its Paxos vote, and could vote twice.
+//! * Send the greeting returned by [`Founding::hello`] on each new peer connection. When cluster
+//!   bootstrap completes, send a new `Hello` message on all connections. A node that did not help
+//!   to create the cluster can learn that the cluster exists only from a `Hello`.
 //!
-//! Rules of the founding:
+//! Cluster bootstrap follows these rules:
 //!
-//! * Each address of the seed list has one vote. A node that claims several seed addresses votes
-//!   only for the first one. A node with a wiped disk may have voted before, so it must not vote
-//!   again under its new key.
-//! * If the seed list of a node differs from that of the others, the node does not vote, and the
-//!   operator gets a warning.
-//! * The seeds propose one after the other, in the order of their keys. If two proposers conflict,
-//!   random waits end the conflict.
-//! * When a node finds an existing cluster, it stops proposing, unless it has already accepted a
-//!   genesis. The accepted genesis might be that of the existing cluster. A node that has only made
-//!   a Paxos promise first asks the existing cluster whether it is a voter there.
+//! * Each node announces its own address to its peers. Paxos counts one vote for each address in
+//!   the seed list. With one vote per address, a node could vote twice by announcing two seed
+//!   addresses. Peers therefore accept only the first address that a node announces. Wiping a
+//!   node's disk gives the node a new identity key. A wiped node could therefore vote twice: once
+//!   with its old key and once with its new key. If two identity keys claim the same seed address,
+//!   only the first key is allowed to vote.
+//! * A node cannot vote if its seed list differs from its peers' lists. The operator is warned
+//!   about the mismatch.
+//! * The seed nodes take turns acting as Paxos proposer, in the order of their identity keys.
+//!   Conflicts between two proposers are resolved by random backoff.
+//! * A node normally stops trying to create a cluster when it discovers that one already exists.
+//!   The exception is a node that has already accepted a Paxos proposal. Paxos might have chosen
+//!   the proposal that this node accepted, and the existing cluster might be the result. The node
+//!   therefore keeps running Paxos until it learns the result. A proposer picks the initial voters
+//!   from the nodes that sent it a Paxos promise. The message that tells a node that it has become
+//!   an initial voter can be lost. A node that has sent a Paxos promise might therefore have been
+//!   picked as an initial voter without being told. The node must find out whether it is a member
+//!   before it asks to join.
 //!
-//! The seed list must not change while a cluster is being founded, because the list determines
-//! which nodes can vote. Two seed lists whose majorities do not overlap can found two clusters.
+//! The seed list must not change during cluster bootstrap, because the list determines which nodes
+//! can vote. If the nodes use two different seed lists, two disjoint groups might each form a
+//! majority and create a cluster.
 
 mod decree;
 mod electorate;
@@ -54,100 +68,104 @@ pub use message::{
 pub use seeds::{SEEDS_MAX, SeedList, SeedListError};
 pub use warning::Warning;
 
-/// How long a Paxos proposer waits for more promises after it has a majority.
+/// How long a Paxos proposer waits for additional promises after receiving promises from a
+/// majority.
 pub const GATHER: Duration = Duration::from_secs(1);
-/// Maximum duration of one ballot.
+/// Timeout for one Paxos ballot.
 pub const PATIENCE: Duration = Duration::from_secs(4);
-/// Delay between the first ballots of two consecutive seeds, in the order of their keys.
+/// Each seed node waits this much longer than the previous seed node before it tries to create the
+/// cluster. The seed nodes are ordered by their identity keys.
 pub const TURN: Duration = Duration::from_secs(2);
-/// Interval at which a node asks the others whether there is a decision.
+/// Interval at which a node polls its peers for the result of the Paxos vote.
 pub const ASK_EVERY: Duration = Duration::from_secs(1);
-/// Waiting time after the first failed ballot. Each further failed ballot doubles the waiting time,
-/// up to 16 times this value.
+/// Backoff delay after the first failed Paxos ballot. The delay doubles with each further failed
+/// ballot, up to 16 times the initial delay.
 const BACKOFF: Duration = Duration::from_millis(500);
-/// A node remembers up to this many warnings, so that it does not repeat them.
+/// Maximum number of warnings that a node remembers in order to suppress duplicates.
 const WARNINGS_MAX: usize = 64;
 
-/// The data that a node needs to found a cluster together with other nodes.
+/// The configuration that a node needs to create a cluster together with other nodes.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The key that identifies the node.
+    /// The node's identity key.
     pub key: NodeKey,
     /// The node's name.
     pub name: String,
-    /// The node's own address. If the node is a seed, the seed list contains its address.
+    /// The node's own address. If the node is a seed node, this address appears in the seed list.
     pub address: PeerAddress,
-    /// The nodes that can vote.
+    /// The nodes that are eligible to vote on creating the cluster.
     pub electorate: Electorate,
-    /// Random cluster identifier for the genesis that this node can propose.
+    /// A random identifier that the new cluster will use if this node's proposal is chosen.
     pub cluster_id: [u8; 16],
-    /// Encrypted data key for the genesis that this node can propose.
+    /// The proposed key for encrypting the new cluster's stored secrets. The key is itself
+    /// encrypted. The new cluster uses this key if Paxos chooses this node's proposal.
     pub sealed_key: Vec<u8>,
 }
 
 /// An action that the caller must carry out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The cluster exists, and this node is not one of its voters. Ask a member of the existing
-    /// cluster for admission.
+    /// A cluster already exists, and this node is not one of its initial voters. Send a join
+    /// request to a member of the existing cluster.
     AskAdmission {
         /// Identifier of the cluster.
         cluster_id: [u8; 16],
-        /// The member to ask for admission.
+        /// The member to send the join request to.
         of: NodeKey,
         /// The address at which the member listens, according to the member itself.
         address: String,
     },
-    /// The cluster exists, and this node is one of its first voters. After a restart, the node can
-    /// report the decision a second time.
+    /// The cluster has been created, and this node is one of its initial voters. This effect might
+    /// be emitted again after the node restarts.
     Decided(Genesis),
-    /// Replace the stored record by these bytes, sync it, and then call
+    /// Replace the stored Paxos record with these bytes, sync it to disk, and then call
     /// [`Founding::handle_persisted`].
     Persist {
-        /// Number of this write, which the caller must pass to [`Founding::handle_persisted`].
+        /// An identifier for this write, which the caller must pass to
+        /// [`Founding::handle_persisted`].
         token: u64,
-        /// The new content of the stored record. After a restart, [`Founding::new`] needs the
-        /// stored record.
+        /// The new contents of the stored Paxos record. After a restart, the caller must pass the
+        /// stored record to [`Founding::new`].
         bytes: Vec<u8>,
     },
     /// Send this message to the peer `to`, if there is a link to it.
     Send {
-        /// The key of the receiver.
+        /// The identity key of the receiving node.
         to: NodeKey,
         /// The message to send.
         message: Message,
     },
-    /// Show this warning to the operator. The node does not repeat a warning.
+    /// Show this warning to the operator. A node emits each distinct warning only once.
     Warn(Warning),
 }
 
-/// A seed that can vote, with its name and address.
+/// The name and address of a node that takes part in the vote on creating the cluster.
 #[derive(Clone, Debug)]
 struct Seat {
     name: String,
     address: PeerAddress,
 }
 
-/// The state of a cluster's founding, as one node sees it. Keep this value after the decision,
-/// because slow seeds can still ask for the decision.
+/// One node's state machine for cluster bootstrap. Keep this state machine running after the
+/// cluster has been created, because slower nodes might still request the Paxos result.
 #[derive(Debug)]
 pub struct Founding {
     config: Config,
     rng: ChaCha12Rng,
-    /// The Paxos acceptor and proposer of this node. A node that is not a seed has no vote, and
-    /// only learns the decision.
+    /// The Paxos acceptor and proposer of this node. A node that is not a seed node does not vote,
+    /// and only learns the outcome.
     decree: Decree,
-    /// The seeds that can vote, by node key. If this node is a seed, the map also contains this
-    /// node.
+    /// The Paxos participants, indexed by identity key. The map includes the local node, if the
+    /// local node is eligible to vote.
     seats: BTreeMap<NodeKey, Seat>,
-    /// Nodes that have reported that they are members of a cluster.
+    /// The peers that claim to be members of an existing cluster.
     settled: BTreeSet<NodeKey>,
-    /// Time at which this node next asks for a decision or opens a ballot.
+    /// The next time at which this node will poll for the Paxos result or start a ballot.
     wake: Instant,
-    /// Time at which this node stops waiting for more promises and proposes a genesis.
+    /// Deadline after which this node stops waiting for more Paxos promises and sends its proposal.
     gather_until: Option<Instant>,
     attempts: u32,
-    /// Whether the caller allows this node to open a ballot.
+    /// Whether the caller allows this node to act as Paxos proposer and start a ballot.
     is_permitted: bool,
     concluded: bool,
     warned: BTreeSet<Warning>,
@@ -155,12 +173,12 @@ pub struct Founding {
 }
 
 impl Founding {
-    /// Begins the founding of a cluster, or continues it from the last stored record.
+    /// Starts cluster bootstrap, or resumes it from the Paxos record stored on disk.
     ///
-    /// * `seed`: random bytes from which the node draws its random waits. Each node must get
-    ///   different random bytes.
-    /// * Errors: the stored record cannot be used. A node whose stored record cannot be used must
-    ///   not start.
+    /// * `seed`: the seed of the random number generator that chooses this node's delays. Each node
+    ///   must use a different random seed.
+    /// * Errors: the stored Paxos record cannot be decoded. Do not start the node after this error,
+    ///   because the node no longer knows its earlier Paxos promises and votes.
     pub fn new(
         now: Instant,
         config: Config,
@@ -193,7 +211,7 @@ impl Founding {
         Ok(founding)
     }
 
-    /// The Hello that the caller sends when a link opens.
+    /// Returns the `Hello` that the caller must send when a peer connection opens.
     pub fn hello(&self) -> Hello {
         let decided = self.decree.memory().decided.as_ref();
         let ours = decided.filter(|genesis| genesis.raft_id(self.config.key).is_some());
@@ -205,11 +223,12 @@ impl Founding {
         }
     }
 
-    /// Call this when a peer has sent a Hello on a new link.
+    /// Call this method when a peer has sent a `Hello` on a new connection.
     ///
-    /// The caller must first check the address in the Hello. If `hello.address` is a seed address,
-    /// the node at this address must have the key `from`. A node with a copied configuration could
-    /// otherwise vote in place of the seed.
+    /// The caller must first verify the address announced in the `Hello`. If the announced address
+    /// is in the seed list, check that it really belongs to the sender, by comparing identity keys.
+    /// Without this check, a node with a copy of a seed node's configuration could vote in that
+    /// seed node's place.
     pub fn handle_hello(&mut self, now: Instant, from: NodeKey, hello: &Hello) {
         if from == self.config.key || self.concluded {
             return;
@@ -221,8 +240,9 @@ impl Founding {
         }
     }
 
-    /// Call this when a peer that discovery has found can no longer be reached. A seed list keeps
-    /// its seeds, but discovery must not wait for a node that has gone.
+    /// Call this method when a discovered peer has become unreachable. With automatic discovery,
+    /// this node then leaves the peer out of the vote on creating a cluster, and no longer waits
+    /// for the peer. This method has no effect if the seed nodes are listed in the configuration.
     pub fn handle_lost(&mut self, now: Instant, peer: NodeKey) {
         let is_expected = matches!(self.config.electorate, Electorate::Expected(_));
         if is_expected && peer != self.config.key && self.seats.remove(&peer).is_some() {
@@ -230,7 +250,8 @@ impl Founding {
         }
     }
 
-    /// Allows or forbids this node to open a ballot. The node still votes in the ballots of others.
+    /// Sets whether this node is allowed to act as Paxos proposer and start a ballot. This setting
+    /// does not affect the node's role as Paxos acceptor.
     pub fn permit(&mut self, now: Instant, is_permitted: bool) {
         if core::mem::replace(&mut self.is_permitted, is_permitted) != is_permitted && is_permitted
         {
@@ -238,17 +259,19 @@ impl Founding {
         }
     }
 
-    /// Whether this peer votes together with this node.
+    /// Returns whether this node has registered the peer as a Paxos participant.
     pub fn votes_with(&self, peer: NodeKey) -> bool {
         self.seats.contains_key(&peer)
     }
 
-    /// The number of voting nodes that this node sees, and the number that a founding needs.
+    /// Returns the number of voters known to this node, and the number of votes needed to create
+    /// the cluster.
     pub fn attendance(&self) -> (usize, usize) {
         (self.seats.len(), self.config.electorate.majority(self.seats.len()))
     }
 
-    /// Whether fewer nodes vote with this one than discovery expects.
+    /// Returns whether automatic discovery is in use and has so far found fewer voters than
+    /// expected.
     pub fn misses_some(&self) -> bool {
         matches!(self.config.electorate, Electorate::Expected(count) if self.seats.len() < count)
     }
@@ -291,8 +314,8 @@ impl Founding {
         self.after_decree(now, before);
     }
 
-    /// Does all work that is due at `now`: proposes a genesis, gives up a ballot, or asks for the
-    /// decision.
+    /// Performs any bootstrap work that is due at `now`. The node might send its Paxos proposal,
+    /// abandon a timed-out ballot, or ask peers for the result of the vote.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.concluded {
             return;
@@ -306,8 +329,8 @@ impl Founding {
         self.drain_decree();
     }
 
-    /// The time at which [`Self::handle_timeout`] must be called next, and the reason; `None` after
-    /// the founding has ended.
+    /// Returns the time at which [`Self::handle_timeout`] must be called next, and the reason.
+    /// Returns `None` after cluster bootstrap has completed.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let wake = (self.wake, "founding");
         let gather = self.gather_until.map(|at| (at, "founding: promises"));
@@ -319,9 +342,10 @@ impl Founding {
         self.effects.pop_front()
     }
 
-    /// Returns whether this node has asked another cluster for admission. The other cluster gives
-    /// this node a new Raft id, so the node must no longer vote with the other seeds. Otherwise,
-    /// the seeds could found a cluster with a voter that never takes part.
+    /// Returns whether this node has asked to join an existing cluster. After asking to join an
+    /// existing cluster, a node must stop voting on the creation of a new one. If a joining node
+    /// kept voting, the other nodes could use its vote to create a second cluster that lists it as
+    /// a member. The second cluster would then have a voter that never responds.
     fn is_done_elsewhere(&self) -> bool {
         self.concluded && self.decree.memory().decided.is_none()
     }
@@ -336,9 +360,9 @@ impl Founding {
         }
     }
 
-    /// Handles a Hello from a member of an existing cluster. Only a node that has made a Paxos
-    /// promise can already be a voter of an existing cluster. A node without a Paxos promise asks
-    /// the member for admission.
+    /// Handles a `Hello` from a member of an existing cluster. A cluster's initial voters are
+    /// picked from the nodes that sent Paxos promises, so a node that never made a promise cannot
+    /// be an initial voter. In that case, this node can immediately ask to join as a new member.
     fn meet_settled(&mut self, from: NodeKey, cluster_id: [u8; 16], address: &str) {
         if self.decree.memory().promised.is_none() {
             self.ask_admission(cluster_id, from, address.to_owned());
@@ -350,9 +374,10 @@ impl Founding {
         self.effects.push_back(Effect::Send { to: from, message: Message::Ask });
     }
 
-    /// Accepts another seed as a voter, if the seed has the same seed list and a valid address.
+    /// Registers a peer as a voter for cluster bootstrap, if the peer has a valid address and the
+    /// same seed list as this node.
     ///
-    /// * Returns whether the seed is a new voter.
+    /// * Returns whether the peer was newly added as a voter.
     fn take_seat(&mut self, from: NodeKey, hello: &Hello) -> bool {
         let (key, name) = (from, hello.name.clone());
         if hello.seeds != self.config.electorate.hash() {
@@ -388,8 +413,9 @@ impl Founding {
         true
     }
 
-    /// Sets the time at which this node opens its first ballot. If all seeds have sent a Hello, the
-    /// seed with the smallest key opens its ballot at once.
+    /// Schedules this node's first attempt to act as Paxos proposer. If a `Hello` has arrived from
+    /// every seed node, the node with the smallest identity key starts its Paxos ballot
+    /// immediately.
     fn settle_down(&mut self, now: Instant) {
         if !self.is_seed() || !self.has_majority() || self.decree.is_attempting() {
             return;
@@ -405,7 +431,8 @@ impl Founding {
         present >= needed
     }
 
-    /// Number of voting seeds whose key is smaller than that of this node; at most [`SEEDS_MAX`].
+    /// Returns this node's zero-based position among the voters, sorted by identity key. The result
+    /// is at most [`SEEDS_MAX`].
     fn rank(&self) -> u32 {
         let smaller = self.seats.keys().filter(|key| **key < self.config.key).count();
         u32::try_from(smaller).unwrap_or(u32::MAX)
@@ -416,8 +443,9 @@ impl Founding {
         most / 1_000 * (self.rng.next_u32() % 1_001)
     }
 
-    /// Gives up a ballot that took too long. If no ballot is open, the node asks all known nodes
-    /// whether a decision exists. If this node can propose a genesis, it also opens a ballot.
+    /// Abandons this node's Paxos ballot if the ballot has timed out. If this node is not running a
+    /// Paxos ballot, it asks all known peers whether Paxos has already chosen a value. The node
+    /// then also starts a new Paxos ballot, if it is eligible to propose.
     fn try_again(&mut self, now: Instant) {
         if self.decree.is_attempting() {
             self.decree.abandon();
@@ -444,8 +472,8 @@ impl Founding {
         self.wake = now + doubled / 2 + self.jitter(doubled) + TURN / 2 * self.rank();
     }
 
-    /// After a message or a finished write, checks whether this node must propose a genesis or
-    /// wait.
+    /// Checks whether this node must now send its Paxos proposal or wait. Runs after each received
+    /// message and each completed disk write.
     fn after_decree(&mut self, now: Instant, before: Standing) {
         if !self.concluded {
             match self.decree.promisers() {
@@ -460,8 +488,8 @@ impl Founding {
             if before.is_attempting && !after.is_attempting {
                 self.back_off(now);
             } else if !after.is_attempting && of_another.is_some() && after != before {
-                // Another node has an open ballot. This node waits a while before it opens a ballot
-                // of its own.
+                // Another node is currently running a Paxos ballot as proposer. Wait a while before
+                // starting a competing ballot.
                 let patience = now + PATIENCE + self.jitter(PATIENCE);
                 self.wake = self.wake.max(patience);
             }
@@ -469,7 +497,8 @@ impl Founding {
         self.drain_decree();
     }
 
-    /// Proposes a genesis whose voters are the seeds that answered the ballot with a promise.
+    /// Starts Paxos phase 2 by proposing the initial state of the new cluster. The proposed member
+    /// list consists of the nodes that responded with a promise in Paxos phase 1.
     fn propose(&mut self) {
         self.gather_until = None;
         let Some((promisers, _)) = self.decree.promisers() else { return };
@@ -505,8 +534,10 @@ impl Founding {
         }
     }
 
-    /// Asks a voter for admission if this node is not a voter itself. The node asks `teller` if
-    /// `teller` is a voter, and otherwise the first voter.
+    /// Sends a request to join the newly created cluster. Does nothing if this node is one of the
+    /// cluster's initial members. The join request normally goes to the peer that told this node
+    /// about the new cluster. That peer is passed in `teller`. If `teller` is not one of the
+    /// cluster's initial voters, the join request goes to the first initial voter instead.
     fn end_with(&mut self, genesis: &Genesis, teller: NodeKey) {
         if genesis.raft_id(self.config.key).is_none() {
             let told = genesis.voters.iter().find(|voter| voter.key == teller);
@@ -530,12 +561,15 @@ impl Founding {
     }
 }
 
-/// Returns a member's answer to a message from a node without a cluster; `None` if there is no
-/// answer.
+/// Returns a cluster member's response to a peer that is still trying to create a cluster. Returns
+/// `None` if the message needs no response.
 ///
-/// * `genesis`: the first state of the member's cluster, which the member reads from the log. If
-///   the genesis lists the asking node as a voter, the answer must contain the genesis. The node
-///   would otherwise join with a new Raft id, and its old Raft id would remain a missing voter.
+/// * `genesis`: the cluster's founding record, read from the Raft log. The record lists the initial
+///   voters and their Raft ids. If the requesting node is one of the cluster's initial members, it
+///   looks up its own Raft id in the founding record. Without the founding record, an initial
+///   member would not know that it is a member, so it would join again under a second Raft id. The
+///   member's original Raft id would stay in the list of voters, but no node would ever respond
+///   under that id.
 pub fn answer_as_member(
     cluster_id: [u8; 16],
     address: &PeerAddress,

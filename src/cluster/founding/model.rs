@@ -1,10 +1,10 @@
-//! Checks every order of events while three seeds found a cluster, with the same code that real
-//! nodes run.
+//! Runs a model checker over every possible order of events in the creation of a three-node
+//! cluster. The model uses the production Paxos code.
 //!
-//! The model has three seeds. A message can arrive at any later time, several times, or never. A
-//! write can reach the disk late, and is lost if the node crashes before that. A crashed node
-//! restarts with the content of its disk. The model limits the number of ballots and crashes, so
-//! that the search ends.
+//! The model consists of three nodes, all of which vote. A message can be delivered after any
+//! delay, several times, or never. A disk write can be delayed, and is lost if the node crashes
+//! before the write completes. A crashed node restarts with the content of its disk. The number of
+//! Paxos ballots and crashes is bounded, so that the state space is finite.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ struct World {
     nodes: BTreeMap<NodeKey, Arc<Node>>,
     /// All messages that were ever sent, each with sender and receiver.
     sent: BTreeSet<(NodeKey, NodeKey, Arc<Message>)>,
-    /// All decisions that any node has ever made.
+    /// Every value that any node has ever regarded as chosen by Paxos.
     decided: BTreeSet<Genesis>,
     ballots_left: u8,
     crashes_left: u8,
@@ -52,12 +52,12 @@ enum Event {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Disk {
-    /// A disk with a planted bug: it reports a write before the write is done. After a crash, the
-    /// planted bug can make a node forget a Paxos promise that it has already sent.
+    /// A deliberately buggy disk, which acknowledges a write before the data is durable. With this
+    /// buggy disk, a crash can make a node forget a Paxos promise that it has already sent.
     Lies,
     /// A disk that completes each write before the node continues.
     Quick,
-    /// A disk that can finish a write at any later time.
+    /// A disk on which a write can stay pending for an arbitrarily long time.
     Slow,
 }
 
@@ -75,14 +75,14 @@ struct Founders {
     ballots: u8,
     crashes: u8,
     disk: Disk,
-    /// The seeds that open ballots in this model. The seeds in `mortals` can crash.
+    /// The nodes that act as Paxos proposers in this model. `mortals` lists the nodes that the
+    /// model checker is allowed to crash.
     proposers: &'static [u8],
     mortals: &'static [u8],
 }
 
 impl Founders {
-    /// Carries out what the node `at` has requested: writes to its disk, and messages to other
-    /// nodes.
+    /// Performs the disk writes and sends the messages that the given node has queued.
     fn drain(&self, world: &mut World, at: NodeKey) {
         let World { nodes, sent, decided, .. } = world;
         let Some(node) = nodes.get_mut(&at).map(Arc::make_mut) else { return };
@@ -97,9 +97,10 @@ impl Founders {
                         Disk::Quick | Disk::Slow => node.sync(),
                     }
                 }
-                // The model drops refusals and messages about the decision, to keep the search
-                // small. A refusal only makes a proposer give up sooner. The field `decided`
-                // already contains all decisions.
+                // The model drops `Refuse` and `Decided` messages to keep the state space small.
+                // Ignoring `Refuse` messages does not affect safety, because they only let a
+                // proposer give up a ballot sooner. `Decided` messages only spread the Paxos
+                // result, and the model checker reads that result directly from each node's state.
                 Output::Send {
                     message: Message::Refuse { .. } | Message::Decided { .. }, ..
                 } => {}
@@ -184,13 +185,15 @@ impl Model for Founders {
     }
 }
 
-/// Each ballot gets its own genesis, so that the model can recognise a wrong decision.
+/// Returns a distinct proposal value for each Paxos ballot, so that the model checker notices if
+/// two ballots choose conflicting values.
 fn genesis(ballot: Ballot) -> Genesis {
     let cluster_id = [ballot.by.0[0]; 16];
     Genesis { cluster_id, voters: Vec::new(), sealed_key: ballot.round.to_le_bytes().to_vec() }
 }
 
-/// Creates a model with two ballots and one crash. Only the seeds in `mortals` can crash.
+/// Creates a model in which at most two Paxos ballots are started and at most one node crash
+/// occurs. `mortals` lists the nodes that are allowed to crash.
 fn founders(disk: Disk, mortals: &'static [u8]) -> Founders {
     Founders { ballots: 2, crashes: 1, disk, proposers: &[1, 3], mortals }
 }
@@ -204,8 +207,9 @@ fn explore(disk: Disk, mortals: &'static [u8]) {
 #[test]
 fn no_order_of_events_founds_two_clusters() {
     explore(Disk::Quick, &[1, 2, 3]);
-    // The model simulates a slow disk only for seeds that can crash. For a seed that cannot crash,
-    // a slow disk would have the same effect as a slow network.
+    // Each run picks one node, gives it a slow disk, and allows it to crash. Giving the other nodes
+    // slow disks too would not test anything new. Unless a node crashes, a slow disk has the same
+    // effect as a slow network, and the model checker already tries every network delay.
     for mortals in [&[1][..], &[2], &[3]] {
         explore(Disk::Slow, mortals);
     }

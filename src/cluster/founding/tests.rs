@@ -1,5 +1,5 @@
-//! Tests the founding of a cluster with lost, repeated and reordered messages, and with nodes that
-//! crash and restart.
+//! Tests cluster bootstrap with lost, duplicated and reordered messages, and with nodes that crash
+//! and restart.
 
 use proptest::prelude::*;
 
@@ -24,7 +24,7 @@ fn config(node: u8, seeds: &SeedList) -> Config {
     }
 }
 
-/// How the founding of a cluster has ended for one node.
+/// The outcome of cluster bootstrap for one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum End {
     Admission([u8; 16]),
@@ -35,7 +35,7 @@ struct Node {
     config: Config,
     founding: Option<Founding>,
     disk: Option<Vec<u8>>,
-    /// Unfinished writes, each with the time at which it reaches the disk.
+    /// Pending disk writes, each with the time at which it will complete.
     writes: VecDeque<(Instant, u64, Vec<u8>)>,
     /// Time at which a stopped node starts again; `None` if the node is running.
     restarts: Option<Instant>,
@@ -55,8 +55,8 @@ struct World {
     nodes: BTreeMap<NodeKey, Node>,
     flying: BTreeMap<(Instant, u64), (NodeKey, NodeKey, Packet)>,
     sent: u64,
-    /// Number of packets per thousand that get lost. `repeats`: number of packets per thousand that
-    /// arrive twice.
+    /// Number of packets per thousand that are lost. The next field, `repeats`, is the number of
+    /// packets per thousand that are duplicated.
     loss: u32,
     repeats: u32,
     warnings: Vec<Warning>,
@@ -92,7 +92,7 @@ impl World {
         }
     }
 
-    /// Creates a test network with `count` seeds that start at the same time.
+    /// Creates a test network of `count` seed nodes, all of which start at the same time.
     fn seeds(count: u8, seed: u64) -> Self {
         let seeds = seed_list(1..=count);
         Self::new((1..=count).map(|n| (config(n, &seeds), Instant::ZERO)).collect(), seed)
@@ -116,8 +116,9 @@ impl World {
         }
     }
 
-    /// Opens links from one node to all others. Both ends of a link send a Hello, which cannot get
-    /// lost while the link is open.
+    /// Opens simulated connections from one node to all other nodes. Both ends of each connection
+    /// send their `Hello` greeting. The simulated network never loses `Hello` messages, because a
+    /// real node sends them reliably when a connection opens.
     fn greet(&mut self, from: NodeKey) {
         let Some(founding) = &self.nodes[&from].founding else { return };
         let hello = Hello::from_bytes(&founding.hello().to_bytes()).unwrap();
@@ -192,7 +193,7 @@ impl World {
         }
     }
 
-    /// The time of the next event.
+    /// Returns the time of the next timer, disk write, node restart or packet delivery.
     fn next(&self) -> Option<Instant> {
         let of_node = |node: &Node| {
             let timer = node.founding.as_ref().and_then(|f| Some(f.poll_timeout()?.0));
@@ -250,8 +251,8 @@ impl World {
         self.nodes[&NodeKey([node; 32])].end.clone()
     }
 
-    /// Checks that there is exactly one cluster, and that each node votes in it or asks it for
-    /// admission.
+    /// Asserts that exactly one cluster was created, and that every node either is an initial voter
+    /// or has asked to join.
     fn check(&self, seeds: usize) {
         assert_eq!(self.founded.len(), 1, "{:?}", self.founded);
         let genesis = self.founded.first().unwrap();
@@ -399,8 +400,10 @@ fn a_member_sends_a_stranger_on_and_tells_a_voter_who_it_is() {
     let promise = Message::Promise { ballot, accepted: None };
     assert_eq!(founding.poll_effect(), Some(Effect::Send { to: peer, message: promise }));
 
-    // The node has made a Paxos promise, so it might be a voter of the existing cluster. A node
-    // that might be a voter asks for the decision before it asks for admission.
+    // A proposer picks the initial voters from the nodes that sent it a Paxos promise. Before
+    // restarting, this node sent a Paxos promise, so the node might have been picked as a member of
+    // the new cluster. The node must therefore check whether it is already a member, or it might
+    // join the cluster twice.
     let mut founding = Founding::new(now, config(2, &seeds), [2; 32], Some(&bytes)).unwrap();
     founding.handle_hello(now, peer, &Hello { cluster: Some([9; 16]), ..forming });
     let ask = founding.poll_effect();
@@ -483,7 +486,7 @@ proptest! {
             world.crash(NodeKey([node.min(count); 32]), Duration::from_millis(away));
             prop_assert!(world.founded.len() <= 1);
         }
-        // From now on, no node crashes and no packet gets lost.
+        // From here on, no node crashes and no packet is lost.
         (world.loss, world.repeats) = (0, 0);
         let until = world.now + Duration::from_secs(120);
         world.run(until);

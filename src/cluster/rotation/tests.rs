@@ -1,4 +1,5 @@
-//! Tests rotations that break off or run at the same time, and starts with an outdated cookie.
+//! Tests for changing the cluster cookie: interrupted rotations, concurrent rotations, and a node
+//! that boots with an outdated cookie.
 
 use proptest::prelude::*;
 
@@ -35,7 +36,8 @@ fn all_can_talk(rings: &[Ring]) -> bool {
 }
 
 proptest! {
-    /// Three operators rotate at any time, and each may break off at any step.
+    /// Three operators try to change the cluster cookie at the same time, and each attempt might be
+    /// interrupted at any step.
     #[test]
     fn members_can_talk_at_every_step_and_a_repeat_finishes(
         turns in prop::collection::vec((0..3_usize, 0..12_u8), 0..90),

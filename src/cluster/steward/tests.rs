@@ -1,5 +1,6 @@
-//! Tests the choice of the next step in fixed and in random situations. In each random situation,
-//! the test carries out the chosen steps until no step is left.
+//! Tests how the leader chooses the next membership change. Some tests use hand-written cluster
+//! states, and others use random ones. Starting from each random cluster state, the test applies
+//! the leader's membership changes until there is nothing left to do.
 
 use proptest::prelude::*;
 
@@ -11,8 +12,8 @@ fn member(status: Status) -> Member {
     Member { status, replaces: None }
 }
 
-/// A cluster of three voters that are all up and alive. The first of the three voters is the
-/// leader.
+/// A cluster of three voters, all of which are reachable and have the status `Up`. The first of the
+/// three voters is the leader.
 fn three() -> View {
     View {
         me: LEADER,
@@ -25,7 +26,8 @@ fn three() -> View {
     }
 }
 
-/// Changes the simulated cluster in the way in which the step changes a real cluster.
+/// Applies a membership change (`step`) to the simulated cluster, with the same effect as in a real
+/// cluster.
 fn obey(view: &mut View, step: Step) {
     match step {
         Step::AddLearner(id) => {
@@ -166,7 +168,9 @@ fn the_last_voter_stays() {
     assert_eq!(view.voters, [1].into());
 }
 
-/// A cluster of `count` voters, whose last `cleaned` members are away and cleaned.
+/// Returns a test cluster with `count` voters. The `cleaned` argument says how many of the voters
+/// have the status `Cleaned`, which marks a member that has long been unreachable. The unreachable
+/// voters have the highest Raft ids.
 fn with_cleaned(count: u64, cleaned: u64) -> View {
     let mut view = three();
     view.voters = (1..=count).collect();
@@ -229,7 +233,7 @@ fn any_view() -> impl Strategy<Value = View> {
     })
 }
 
-/// Checks that a step is safe for a randomly generated cluster.
+/// Checks that the membership change `step` leaves the cluster with a leader and a quorum.
 fn check(view: &View, step: Step) -> Result<(), TestCaseError> {
     let mut voters = view.voters.clone();
     match step {
@@ -269,11 +273,12 @@ proptest! {
 
     #[test]
     fn any_situation_ends_with_exactly_the_members_voting(mut view in any_view()) {
-        // At the start of the test, some members are unreachable or lack log entries. In the second
-        // part of the test, all members are reachable and have all log entries.
+        // In the first part of the test, some members are unreachable or lag behind the leader. In
+        // the second part of the test, all members are reachable and have all log entries.
         run(&mut view)?;
         view.reachable.extend(view.members.keys());
-        // The log shows that a cleaned member has returned.
+        // Now let the members that were unreachable for a long time come back and start to catch
+        // up.
         let cleaned = view.members.values_mut().filter(|member| member.status == Status::Cleaned);
         cleaned.for_each(|member| member.status = Status::Healing);
         for _ in 0..20 {

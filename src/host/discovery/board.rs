@@ -1,7 +1,9 @@
-//! The notes that a node and its source of addresses exchange.
+//! State shared between a node and the discovery task that finds the addresses of other nodes.
 //!
-//! The source is a task outside this crate that asks DNS, etcd or Kubernetes, or listens to a
-//! multicast group. The source posts its answers, and reads what it must announce about the node.
+//! The discovery task is implemented outside this crate. It finds peers through DNS, etcd,
+//! Kubernetes or multicast. The discovery task writes its lookup results to the shared state. The
+//! shared state also holds this node's name, address and status, which the discovery task announces
+//! to other nodes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -10,25 +12,27 @@ use cluster::discovery::{Answers, Finding, Posture};
 use cluster::identity::NodeKey;
 use node::api::wire::{DiscoveryAttempt, DiscoveryInfo};
 
-/// What a source of addresses must know about its node.
+/// The details about this node that the discovery task needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
     /// The key that identifies the node.
     pub key: NodeKey,
-    /// Name of the node, in the form `tern@host`.
+    /// The node's name, in the form `tern@host`.
     pub name: String,
     /// Address at which other nodes reach the node.
     pub address: String,
-    /// Whether the node seeks a cluster, has one, or has left one.
+    /// Whether the node is looking for a cluster, belongs to a cluster, or has left its cluster.
     pub posture: Posture,
-    /// Whether the node's cluster has data or a second member. Such a cluster must not be founded
-    /// again while its members are away.
+    /// True if this node's cluster stores data or has more than one member. New nodes must not
+    /// create a second cluster just because they cannot reach the members of a cluster that is in
+    /// use.
     pub is_lasting: bool,
     /// The key that authenticates multicast datagrams.
     pub beacon_key: BeaconKey,
 }
 
-/// The subjects of the advice for an operator. Each subject has one text at most.
+/// The kinds of discovery problem that are reported to the operator. At most one message is stored
+/// for each kind of problem.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Subject {
     Waiting,
@@ -47,16 +51,17 @@ struct Notes {
     advice: [Option<String>; 3],
 }
 
-/// The notes about the discovery of one process. All clones share the same notes. The default
-/// value is for a node without discovery.
+/// A handle to the node discovery state of this process. All clones of the handle share the same
+/// state. The default value represents a node that has discovery turned off.
 #[derive(Clone, Debug, Default)]
 pub struct Board(Arc<Mutex<Notes>>);
 
 impl Board {
-    /// Creates empty notes.
+    /// Creates an empty discovery state.
     ///
     /// * `kind`: the value of the setting `cluster.discovery`.
-    /// * `source`: what the node asks for addresses, as text for operators.
+    /// * `source`: a human-readable description of where the node looks up the addresses of other
+    ///   nodes.
     pub fn new(kind: &'static str, source: String) -> Self {
         Self(Arc::new(Mutex::new(Notes { kind: Some(kind), source, ..Notes::default() })))
     }
@@ -65,8 +70,8 @@ impl Board {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records an answer of the source, or the reason why there was none. Logs when answers begin
-    /// to fail, and when they succeed again.
+    /// Records the result of an address lookup, or the reason why the lookup failed. Logs a message
+    /// when lookups start to fail, and another when they succeed again.
     pub fn post(&self, answer: Result<Finding, String>) {
         let mut notes = self.notes();
         let had_failed = notes.answers.error().is_some();
@@ -78,17 +83,18 @@ impl Board {
         }
     }
 
-    /// Counts a multicast datagram that came from no node of this cluster.
+    /// Counts a multicast datagram that did not come from a node of this cluster.
     pub fn count_ignored(&self) {
         self.notes().ignored += 1;
     }
 
-    /// Returns what the source must announce; `None` before the node listens for other nodes.
+    /// Returns the node details that the discovery task must announce, or `None` if the node is not
+    /// listening for peers yet.
     pub fn notice(&self) -> Option<Notice> {
         self.notes().notice.clone()
     }
 
-    /// Describes discovery with the last attempts to connect.
+    /// Returns a report on the state of node discovery, including the latest connection attempts.
     pub fn info(&self) -> DiscoveryInfo {
         let notes = self.notes();
         DiscoveryInfo {
@@ -103,12 +109,13 @@ impl Board {
         }
     }
 
-    /// Returns why discovery has not brought this node into a cluster yet, if it knows a reason.
+    /// Returns the reason why discovery has not yet found a cluster for this node, if the reason is
+    /// known.
     pub fn why_waiting(&self) -> Option<String> {
         self.notes().advice[Subject::Waiting as usize].clone()
     }
 
-    /// Returns the warning about a second cluster with data, if discovery finds one.
+    /// Returns a warning message if discovery has found a second cluster that contains data.
     pub(crate) fn rival(&self) -> Option<String> {
         self.notes().advice[Subject::TwoClusters as usize].clone()
     }
@@ -121,7 +128,7 @@ impl Board {
         self.notes().answers.clone()
     }
 
-    /// Returns the addresses of the last usable answer, in the form `host:port`.
+    /// Returns the addresses from the last usable discovery lookup, in the form `host:port`.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.notes().answers.addresses().iter().map(ToString::to_string).collect()
     }
@@ -134,7 +141,8 @@ impl Board {
         self.notes().attempts = attempts;
     }
 
-    /// Replaces the advice about a subject, and returns whether the advice has changed.
+    /// Sets or clears the advice shown to the operator for one kind of problem. Returns `true` if
+    /// `text` differs from the previously stored message.
     pub(crate) fn advise(&self, subject: Subject, text: Option<String>) -> bool {
         let advice = &mut self.notes().advice[subject as usize];
         core::mem::replace(advice, text) != *advice

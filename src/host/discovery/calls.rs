@@ -1,4 +1,5 @@
-//! Links to addresses at which any node may answer, for a node that looks for other nodes.
+//! Manages the connections that a node opens to candidate addresses while it searches for other
+//! nodes. The identity of the node at each address is not known in advance.
 
 use clock::Duration;
 use cluster::discovery::Posture;
@@ -11,10 +12,11 @@ use crate::peer::{Peers, SAME_NODE};
 use crate::runtime::{AsyncRuntime, WatchReceiver};
 use crate::world::World;
 
-/// Time limit for the nodes at a list of addresses to answer.
+/// How long to wait for the nodes at a list of addresses to respond.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// Links by address, in the order in which they were opened. Dropping this value closes them.
+/// A list of peer links with their addresses, in the order in which the links were opened. Dropping
+/// this value closes all of its links.
 pub(crate) struct Calls<W: World> {
     peers: Peers<W>,
     links: Vec<(String, Link<W>)>,
@@ -33,8 +35,8 @@ impl<W: World> Calls<W> {
         Self { peers: peers.clone(), links: addresses.iter().map(open).collect() }
     }
 
-    /// Opens links to new addresses. Closes the links that have no connection and whose addresses
-    /// are no longer listed.
+    /// Opens a link to each entry of `addresses` that does not have a link yet. If an address is no
+    /// longer in `addresses`, its peer link is removed, unless the link is currently connected.
     pub(crate) fn follow(&mut self, addresses: &[String]) {
         self.retain(|address, line| matches!(line, Line::Up { .. }) || addresses.contains(address));
         let own = self.peers.hello().address;
@@ -61,18 +63,19 @@ impl<W: World> Calls<W> {
         self.links.iter().map(|(_, link)| link)
     }
 
-    /// Returns each address with the present state of its link.
+    /// Returns each address with the current state of its link.
     pub(crate) fn lines(&self) -> Vec<(String, Line)> {
         self.links.iter().map(|(address, link)| (address.clone(), link.now())).collect()
     }
 
-    /// Returns a link that is connected to `node`.
+    /// Returns an open outgoing connection to the peer `node`, if there is one.
     pub(crate) fn to(&self, node: NodeKey) -> Option<&Link<W>> {
         let leads_there = |line: &Line| matches!(line, Line::Up { key, .. } if *key == node);
         self.links().find(|link| leads_there(&link.now()))
     }
 
-    /// Waits until each link has tried once to connect, at most for [`ANSWER_MAX`].
+    /// Waits until every link has made at least one connection attempt, or until [`ANSWER_MAX`] has
+    /// elapsed.
     pub(crate) async fn tried(&self) {
         let tried = async {
             for link in self.links() {
@@ -83,19 +86,19 @@ impl<W: World> Calls<W> {
     }
 }
 
-/// Whether a link has tried at least once to connect.
+/// Returns whether a link has made at least one connection attempt.
 pub(crate) fn is_tried(line: &Line) -> bool {
     !matches!(line, Line::Down(why) if &**why == NOT_TRIED)
 }
 
-/// Whether a node is in a cluster that a node without one may join.
+/// Returns whether the sender of `hello` belongs to a cluster that new nodes are allowed to join.
 pub(crate) fn is_open_cluster(hello: &Hello) -> bool {
     hello.cluster.is_some() && !hello.joining && hello.posture != Some(Posture::Apart)
 }
 
 /// Describes the state of a link for an operator.
 ///
-/// * `ours`: the greeting of this node.
+/// * `ours`: the greeting that this node sends to its peers.
 pub(crate) fn attempt(ours: &Hello, address: &str, line: &Line) -> DiscoveryAttempt {
     let (name, result) = match line {
         Line::Up { hello, .. } => {
@@ -119,7 +122,8 @@ pub(crate) fn attempt(ours: &Hello, address: &str, line: &Line) -> DiscoveryAtte
     DiscoveryAttempt { address, live: name.is_some(), name, result }
 }
 
-/// Describes the links in `lines`, and this node if `listed` contains its address.
+/// Describes the state of every link for an operator, with one report per address. If discovery
+/// found this node's own address (it is in `listed`), that address gets a report too.
 pub(crate) fn attempts(
     ours: &Hello,
     listed: &[String],

@@ -1,7 +1,7 @@
-//! Connects a node with the addresses that discovery finds.
+//! Connects a node to the peer addresses that discovery finds.
 //!
-//! * `board`: the notes that the node and its source of addresses exchange.
-//! * `calls`: links to the addresses.
+//! * `board`: state shared between the node and the discovery task that looks up peer addresses.
+//! * `calls`: the outgoing connections to discovered addresses.
 
 mod board;
 pub(crate) mod calls;

@@ -1,4 +1,5 @@
-//! Tests how a node recognises a copied storage file and the keys of another node.
+//! Tests two startup checks: detecting a copied storage file, and detecting another node's key
+//! files.
 
 use std::collections::BTreeSet;
 use std::future::{Ready, ready};
@@ -87,6 +88,8 @@ fn foreign_keys_are_refused_with_the_name_of_their_file() {
     check(1, 1).unwrap();
     check(1, 1).unwrap();
     assert!(check(1, 2).unwrap_err().to_string().starts_with("data.key"));
-    // The log is empty, so the node does not know whether it is the only voter.
+    // A changed identity key is rejected unless the node is the only voter in its cluster. In this
+    // test the Raft log is empty, so the node is not a voter at all. The new key must therefore be
+    // rejected.
     assert!(check(2, 1).unwrap_err().to_string().starts_with("node.key"));
 }

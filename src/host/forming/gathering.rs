@@ -1,5 +1,6 @@
-//! Exchanges the messages by which nodes found a cluster together, and stores this node's Paxos
-//! promises. The node stores each promise on its disk before it sends the promise.
+//! Runs the Paxos message exchange that creates a new cluster from several nodes, and persists this
+//! node's Paxos promises. The node writes each Paxos promise to disk before it sends the promise to
+//! the proposer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,13 +20,15 @@ use crate::runtime::{AsyncRuntime, Select3, detach};
 use crate::storage::{Batch, Meta, Op};
 use crate::world::World;
 
-/// How often a node without a cluster checks which of its links are connected.
+/// How often a node checks its peer connections while it is waiting to create or join a cluster.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How often a node with discovery logs what it waits for. At the same interval, it connects anew
-/// to the nodes that do not vote with it, because they may have a cluster by now.
+/// The interval between log messages that explain why discovery has not found a cluster yet. At the
+/// same interval, the node reconnects to any peers outside its Paxos group, to refresh its
+/// information about them. Reconnecting triggers a new handshake, which reveals whether the peer
+/// has joined a cluster in the meantime.
 const REVIEW_EVERY: Duration = Duration::from_secs(5);
 
-/// The end of the advice about a node that does not know this cluster's secret.
+/// The last part of the warning message about a node that has a different cluster cookie.
 const OTHER_COOKIE: &str = "has another cookie or another cluster.name: all nodes need the same";
 
 enum Outcome {
@@ -33,19 +36,20 @@ enum Outcome {
     Elsewhere(String),
 }
 
-/// What a node with discovery remembers between two looks at its links.
+/// The progress of a node that is using discovery to look for a cluster.
 struct Search {
-    /// The nodes to which a link was connected at the last look.
+    /// The nodes that were connected when the links were last checked.
     present: BTreeSet<NodeKey>,
     /// The addresses to which this node has tried to connect.
     tried: BTreeSet<String>,
     review_at: Instant,
-    /// The last warning of the founding.
+    /// The latest warning about a problem with founding the cluster.
     warning: Option<String>,
 }
 
 impl<W: World> Forming<W> {
-    /// Founds a cluster with other nodes, or joins the cluster that they have.
+    /// Creates a cluster together with other nodes, or joins their cluster if they already have
+    /// one.
     pub(super) async fn with_others(
         &mut self,
         electorate: Electorate,
@@ -76,7 +80,8 @@ impl<W: World> Forming<W> {
         let founding = founding.map_err(|error| FormError::Founding(error.to_string()))?;
         let outcome = self.agree(founding, &mut calls).await?;
         detach::<W::Runtime>(async move {
-            // Keep the links open until the last messages about the new cluster have been sent.
+            // Keep the peer connections open a little longer, so that the last Paxos messages are
+            // sent.
             W::Runtime::sleep(ASK_AGAIN).await;
             drop(calls);
         });
@@ -95,8 +100,8 @@ impl<W: World> Forming<W> {
         self.world.now().instant
     }
 
-    /// Exchanges messages with the other nodes until they have founded a cluster, or until this
-    /// node has found an existing cluster.
+    /// Runs Paxos with the other nodes to agree on a new cluster. Returns early if this node
+    /// discovers that a cluster already exists.
     async fn agree(
         &mut self,
         mut founding: Founding,
@@ -133,8 +138,11 @@ impl<W: World> Forming<W> {
         }
     }
 
-    /// Follows the answers of discovery. This node may only propose a cluster after it has tried
-    /// every address, because an existing cluster could be at any of them.
+    /// Applies the latest discovery results. This method connects to newly discovered addresses. If
+    /// a peer has disconnected, the method notifies the Paxos state machine. The method then
+    /// decides whether this node is allowed to start a Paxos round to found a new cluster. This
+    /// node must try every discovered address before it proposes to create a cluster, because a
+    /// cluster might already exist at any of the addresses.
     fn search(
         &self,
         founding: &mut Founding,
@@ -151,7 +159,8 @@ impl<W: World> Forming<W> {
         search.tried.retain(|address| candidates.contains(address));
         let has_tried = candidates.iter().all(|one| *one == own || search.tried.contains(one));
         let answers = self.board.answers();
-        // A listed node with another cookie can be this cluster after a rotation of its cookie.
+        // A peer with a different cluster cookie might belong to the cluster that this node is
+        // looking for. That cluster could have changed its cookie.
         let stranger = lines.iter().find(|(_, line)| is_mismatch(line));
         let stranger = stranger.filter(|_| founding.misses_some());
         let stranger = stranger.map(|(address, _)| format!("the node at {address} {OTHER_COOKIE}"));
@@ -168,7 +177,7 @@ impl<W: World> Forming<W> {
         calls.follow(&candidates);
     }
 
-    /// Logs why this node has no cluster yet, and which addresses lead to no node.
+    /// Logs why this node has no cluster yet, and lists the addresses at which no node responds.
     fn log_waiting(&self, why: &str) {
         self.peers.note("no cluster yet".to_owned(), |_| {
             tracing::warn!(reason = why, "no cluster yet");
@@ -178,15 +187,17 @@ impl<W: World> Forming<W> {
         });
     }
 
-    /// Reports new links to the state machine that founds a cluster.
+    /// Notifies the Paxos state machine whenever a new peer connection has been established.
     fn greet(
         &self,
         founding: &mut Founding,
         lines: Vec<(String, Line)>,
         greeted: &mut BTreeMap<String, Line>,
     ) {
-        // A seed must announce the address at which it answers. Discovery can know a node under
-        // any of its addresses.
+        // With a configured seed list, a peer must advertise exactly the address under which it is
+        // listed. Otherwise this node ignores the peer. A discovered peer is allowed to advertise a
+        // different address from the one dialled, because discovery can return any of a node's
+        // addresses.
         let counts = |address: &String, hello: &LinkHello| match self.discovers() {
             true => is_open_cluster(hello) || hello.cluster.is_none() && !hello.joining,
             false => hello.address == *address,
@@ -260,9 +271,11 @@ fn key_of(line: &Line) -> Option<NodeKey> {
     }
 }
 
-/// Says why a node with discovery has no cluster yet, and names the most likely cause.
+/// Returns a message that explains why discovery has not yet led to a cluster, including the most
+/// likely cause.
 ///
-/// * `warning`: the last mistake in the settings that the founding has noticed.
+/// * `warning`: the latest configuration problem that was detected while trying to create the
+///   cluster, if any.
 fn waiting_text(board: &Board, warning: Option<&str>, (present, needed): (usize, usize)) -> String {
     if present >= needed {
         return "the nodes that were found are founding a cluster".to_owned();

@@ -1,7 +1,7 @@
-//! The messages between the parts of one node: loop, log, proposer, tasks of the sockets, and
-//! callers of the API.
+//! Messages between the parts of one node: the main loop, the Raft log, the task that submits
+//! proposals, the socket tasks, and API callers.
 //!
-//! The requests of the log to the node's loop are defined in [`crate::raft::machine`].
+//! See [`crate::raft::machine`] for the requests that the Raft layer sends to the node's main loop.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -32,33 +32,35 @@ pub struct Entry {
 /// The content of a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Content {
-    /// An empty entry, with which a new leader begins its term.
+    /// An empty entry, which a new leader appends at the beginning of its term.
     Blank,
     /// A command in its encoded form.
     Command(Bytes),
-    /// A change of members: the new voters and learners.
+    /// A membership change, which lists the new voters and learners.
     Members {
-        /// Raft ids of the voters. During a change of members, the set contains both the old and
-        /// the new voters.
+        /// Raft ids of the voters. During a membership change (joint consensus), the set contains
+        /// both the old and the new voters.
         voters: BTreeSet<u64>,
         /// Raft ids of the learners, which receive the log but have no vote.
         learners: BTreeSet<u64>,
     },
 }
 
-/// Inputs that the tasks of this node send to the node's loop. A task never waits when it sends an
-/// input to the loop.
+/// An input that one of this node's tasks sends to the node's main loop. Sending an input to the
+/// main loop never blocks the sending task.
 pub(crate) enum Local<R: AsyncRuntime> {
-    /// An input for [`node::Node`], usually the result of work that [`node::Node`] has requested.
+    /// An input to pass on to [`node::Node`]. Most inputs report the result of an operation that
+    /// the node requested earlier.
     Input(Input),
-    /// Read event rows: the fields are the sequence number of the first row and the limit on the
-    /// number of rows.
+    /// Read rows from the event log. The `u64` is the sequence number of the first row to read, and
+    /// the `usize` is the maximum number of rows.
     ReadEvents(Token, u64, usize),
-    /// Search the event rows to answer an API call.
+    /// A request to search the event log on behalf of an API call.
     Scan(Token, Box<Scan>),
-    /// Search the event rows again after a pause, because a full disk has closed the storage file.
+    /// Retry an event log search after a delay. The search failed because the storage file is
+    /// temporarily closed after a disk-full error.
     ScanAgain(Token, Box<Scan>),
-    /// Propose a command about members, and send the log's reply to the given channel.
+    /// Propose a membership command, and send the state machine's reply to the given channel.
     Decide(Proposal, OnceTx<R, Reply>),
     /// A message from another node.
     Heard {
@@ -69,54 +71,59 @@ pub(crate) enum Local<R: AsyncRuntime> {
     },
     /// Call this function with the current replicated state.
     Look(Box<dyn FnOnce(&State) + Send>),
-    /// Join another cluster, and move this node's data to another folder.
+    /// Archive this node's current data, and then join another cluster.
     Join {
         /// Address of the node to ask for admission.
         target: String,
-        /// Cluster that the node at `target` reported as its own.
+        /// The id of the cluster to join, as reported by the node at address `target`.
         cluster: Option<Id>,
-        /// Whether the node is allowed to join even if it loses its own devices.
+        /// Whether this node is allowed to discard its own registered devices in order to join the
+        /// other cluster.
         discard_local: bool,
     },
-    /// End the node for this reason.
+    /// Stop the node for the given reason.
     End(Ended),
-    /// The answer to an API call that this crate handles without [`node::Node`].
+    /// The response to an API call. This variant is for calls that this crate handles itself,
+    /// without involving [`node::Node`].
     Answer(CallId, CallReply),
-    /// Finish everything that this node has acknowledged, because the node is about to stop. The
-    /// channel reports the end of the drain.
+    /// Drain the node before shutdown: stop accepting new work, and finish processing the uplinks
+    /// and messages that the node has already acknowledged. The channel is notified when the node
+    /// has finished draining.
     Drain(OnceTx<R, ()>),
-    /// Stop the node's loop.
+    /// Stop the node's main loop.
     Stop,
 }
 
-/// A message to the proposer.
+/// A message to the proposer, the task that submits this node's proposals to the Raft leader.
 pub(crate) enum Told<R: AsyncRuntime> {
-    /// The node's loop wants the log to decide this proposal.
+    /// The main loop asks the proposer task to submit this proposal to the Raft leader.
     Propose(Box<Proposal>),
-    /// The log has decided the proposals with these request ids.
+    /// The cluster has committed the proposals with these request ids.
     Decided(Vec<RequestId>),
     /// The node has withdrawn the proposal with this request id.
     Withdrawn(RequestId),
-    /// Another node forwards proposals to this node, because it considers this node the leader.
+    /// Another node has forwarded these proposals, because it believes that this node is the
+    /// leader.
     Forwarded(Vec<Proposal>, OnceTx<R, Answer>),
-    /// The result of sending the proposals with the numbers `first` to `last` to the leader.
+    /// The result of sending a batch of proposals to the leader. The batch covers the sequence
+    /// numbers from `first` to `last`.
     Ended { first: u64, last: u64, result: Result<(), Refused> },
 }
 
 /// The reason why proposals could not be sent to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refused {
-    /// The leader has written nothing to the log, so the proposer must send all of the proposals
-    /// again.
+    /// The leader appended none of the proposals to the Raft log, so the proposer must resend all
+    /// of them.
     Again,
-    /// The log might contain the proposals, so the proposer must send them again with the same
-    /// request ids.
+    /// The proposals might or might not be in the Raft log, so the proposer must resend them with
+    /// the same request ids.
     Unknown,
-    /// The proposals have failed for a reason that a retry would not change.
+    /// The proposals failed with a permanent error, so a retry would not help.
     For(ProposalError),
 }
 
-/// An input that the network tasks send to the node's loop.
+/// An input that a network task sends to the node's main loop.
 pub(crate) enum Event<R: AsyncRuntime> {
     /// An input for [`node::Node`].
     Input(Input),
@@ -126,7 +133,7 @@ pub(crate) enum Event<R: AsyncRuntime> {
         stream: StreamId,
         /// Where the connection comes from.
         origin: node::Origin,
-        /// The channels through which the node's loop controls the connection.
+        /// The channels through which the node's main loop controls the connection.
         way: Way<R>,
     },
     /// The node has closed a new MQTT connection, because too many connections were open.
@@ -136,26 +143,26 @@ pub(crate) enum Event<R: AsyncRuntime> {
     },
 }
 
-/// The channels through which the node's loop controls one MQTT connection.
+/// The channels through which the node's main loop controls one MQTT connection.
 pub(crate) struct Way<R: AsyncRuntime> {
-    /// Queue to the task that writes to the connection.
+    /// The queue for the task that writes to the connection.
     pub(crate) outbox: Mailbox<R, Outgoing>,
-    /// True while the reading task of the connection must pause.
+    /// True while the task that reads from the connection must pause.
     pub(crate) pause: WatchTx<R, bool>,
 }
 
-/// An instruction of the node's loop to the task that writes to a connection.
+/// An instruction from the node's main loop to the task that writes to a connection.
 pub(crate) enum Outgoing {
     /// Send these bytes to the client.
     Bytes(Bytes),
-    /// Close the connection after all waiting bytes have been sent.
+    /// Close the connection after all queued bytes have been sent.
     Close,
 }
 
-/// The answer to an API call.
+/// The response to an API call.
 pub type CallReply = Result<Outcome, ApiError>;
 
-/// Makes the answer to a call that changes the members of a cluster.
+/// Builds the response to an API call that changes the cluster's membership.
 pub(crate) fn said(state: &str, message: &str, node: &str) -> CallReply {
     Ok(Outcome::Membership(MembershipAnswer {
         state: state.to_owned(),
@@ -164,23 +171,25 @@ pub(crate) fn said(state: &str, message: &str, node: &str) -> CallReply {
     }))
 }
 
-/// The reason why a running node has ended.
+/// The reason why a running node has stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ended {
     /// The node has failed; the text describes the error.
     Failed(String),
     /// The node was removed from its cluster.
     Removed,
-    /// To join another cluster, the node must restart with an empty storage.
+    /// The node must restart with empty storage in order to join another cluster.
     Rejoin,
-    /// The node must restart with the same storage, because it has lost data that it had confirmed.
+    /// The node has lost data that it acknowledged earlier. The node must restart with the same
+    /// storage, and ask the other members about their logs before it takes part in Raft again.
     Again,
-    /// The node must restart with the same storage, to continue without its lost cluster.
+    /// The node's cluster has permanently lost its quorum, so the node must restart and form a new
+    /// cluster from its existing data.
     Recover,
 }
 
-/// Tasks use this value to report why the node must end. If several tasks report a reason, only the
-/// first reason is kept.
+/// A handle through which any task can stop the node and report the reason. If several tasks report
+/// a reason, only the first reason is kept.
 pub(crate) struct Fatal<R: AsyncRuntime>(Arc<Mutex<WatchTx<R, Option<Ended>>>>);
 
 impl<R: AsyncRuntime> Clone for Fatal<R> {
@@ -194,7 +203,7 @@ impl<R: AsyncRuntime> Fatal<R> {
         Self(Arc::new(first))
     }
 
-    /// Ends the node with the reason `ended`. Later calls have no effect.
+    /// Stops the node, and records the given reason. Only the first call has any effect.
     pub(crate) fn raise(&self, ended: Ended) {
         let first = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         first.send_if_modified(|first| {

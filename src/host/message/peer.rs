@@ -1,9 +1,9 @@
-//! The messages between nodes, and their encoding.
+//! The messages that nodes exchange, and their encoding.
 //!
-//! Each message between nodes has a kind, a number and a body. An *ask* is a request that gets one
-//! *answer* with the same number. A *tell* is a message that gets no answer. The body of a message
-//! is encoded in CBOR with numbered fields. The first message inside the encrypted channel is a
-//! [`Hello`], in which each node names the protocol versions that it knows.
+//! Each message between nodes has a kind, a request number and a body. A request (`Ask`) and its
+//! response (`Answer`) carry the same request number. A one-way message (`Tell`) has no response.
+//! The body of a message is encoded in CBOR with numbered fields. The first message on an encrypted
+//! channel is a [`Hello`], in which each node lists the protocol versions that it supports.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clock::WallTime;
@@ -18,26 +18,27 @@ use super::raft::{
 };
 use super::recall::{Reach, Recollection};
 
-/// The oldest and the newest version of the protocol that this binary speaks.
+/// The oldest and the newest peer protocol version that this binary supports.
 pub(crate) const VERSIONS: (u32, u32) = (1, 1);
-/// Maximum number of bytes of a name, an address or a region in a [`Hello`].
+/// Maximum length of the name, address and region in a [`Hello`], in bytes.
 const TEXT_MAX: usize = 512;
 
-/// A greeting in which a node describes itself. A `Hello` is the first message on each encrypted
-/// channel, in both directions.
+/// The handshake message in which a node describes itself to a peer. A `Hello` is the first message
+/// on each encrypted channel, in both directions.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Hello {
-    /// The oldest and the newest version of the protocol that the sender speaks.
+    /// The oldest and the newest peer protocol version that the sender supports.
     #[n(0)]
     pub(crate) versions: (u32, u32),
-    /// Id of the sender's cluster. `None` if the sender has no cluster yet.
+    /// The id of the sender's cluster, or `None` if the sender has no cluster yet.
     #[n(1)]
     pub(crate) cluster: Option<Id>,
     /// Raft id of the sender in its cluster.
     #[n(2)]
     pub(crate) raft_id: Option<u64>,
-    /// Number of times that the sender has started. If two processes use the same identity key, the
-    /// receiver refuses the process with fewer starts.
+    /// The sender's boot counter, which is the number of times that the sender has booted. If two
+    /// processes use the same identity key, the receiver rejects the process with the lower boot
+    /// counter.
     #[n(3)]
     pub(crate) boot: u64,
     /// Name of the sender, in the form `tern@host`.
@@ -46,79 +47,92 @@ pub(crate) struct Hello {
     /// Address at which other nodes reach the sender.
     #[n(5)]
     pub(crate) address: String,
-    /// The highest feature level of the log that the sender's binary knows.
+    /// The highest feature level (version of the Raft log's command set) that the sender's binary
+    /// supports.
     #[n(6)]
     pub(crate) feature_level: u32,
-    /// Hash of the sender's list of seeds, or `None` if the sender is not founding a cluster.
+    /// A hash of the sender's seed list. Only a node that is trying to create a cluster with other
+    /// nodes sends this hash.
     #[n(7)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) seeds: Option<[u8; 32]>,
     /// Number of members in the sender's cluster, including the sender; 0 if it has no cluster.
     #[n(8)]
     pub(crate) members: u32,
-    /// Number of devices in the sender's cluster. When one of two nodes must join the other, their
-    /// numbers of devices help to decide which node joins.
+    /// Number of devices registered in the sender's cluster. The `cluster join` command moves one
+    /// of two nodes into the other node's cluster. The device counts help to decide which of the
+    /// two nodes gives up its own cluster.
     #[n(9)]
     pub(crate) devices: u64,
-    /// True if the sender is about to join another cluster, and therefore admits no node.
+    /// True if the sender is about to move to another cluster. A node that is about to leave for
+    /// another cluster rejects all join requests.
     #[n(10)]
     pub(crate) joining: bool,
-    /// Start time of the sender's process, in microseconds of the sender's own clock. The start
-    /// time distinguishes two processes that have the same number of starts. The start time is 0 if
-    /// the sender's version does not send it.
+    /// The start time of the sender's process, in microseconds on the sender's own clock. If a data
+    /// folder is copied, two processes can report the same number of boots. The two processes can
+    /// then be told apart by this field. The start time is 0 if the sender runs an older version
+    /// that omits this field.
     #[n(11)]
     #[cbor(default)]
     pub(crate) started: i64,
-    /// Number of the sender's link, and how many greetings the sender has already sent over it. A
-    /// newer connection of the same link ends the earlier one. `None` if the sender's version does
-    /// not number its links.
+    /// A pair of numbers that identifies this TCP connection. The first number identifies the
+    /// sender's logical link to the peer, and stays the same across reconnects. The second number
+    /// in the pair increases each time the link reconnects. When a link reconnects, the receiver
+    /// closes that link's earlier connection. The value is `None` if the sender runs an older
+    /// version that omits this field.
     #[n(12)]
     pub(crate) connection: Option<(u64, u64)>,
-    /// The raft id of the member that the sender wants to speak to. `None` if the sender accepts
-    /// any node at this address.
+    /// The raft id of the member that the sender intends to reach. The value is `None` if the
+    /// sender is not looking for one specific member.
     #[n(13)]
     pub(crate) to: Option<u64>,
-    /// The sender's setting `region`: the default region of device profiles that the sender
-    /// creates. `None` if the sender's version does not send its region.
+    /// The sending node's `region` setting. That node uses this region for new device profiles that
+    /// do not specify one. The value is `None` if the sender runs an older version that omits this
+    /// field.
     #[n(14)]
     pub(crate) region: Option<String>,
-    /// The sender's last term and last log entry when its process started. `None` if the sender's
-    /// version does not send them.
+    /// The sender's Raft state at boot: its term and the position of its last log entry. The value
+    /// is `None` if the sender runs an older version that omits this field.
     #[n(15)]
     pub(crate) reach: Option<Reach>,
-    /// Whether the sender may have lost votes or log entries that it has confirmed. A sender with
-    /// possibly lost data takes no part in Raft.
+    /// Whether the sending node might have forgotten votes that it cast or log entries that it
+    /// acknowledged. A node that sets this flag does not take part in Raft.
     #[n(16)]
     #[cbor(default)]
     pub(crate) doubtful: bool,
-    /// The cluster from whose data the sender's cluster was restored or recovered. `None` if there
-    /// is no such cluster, or if the sender's version does not send it.
+    /// If the sender's cluster was created from an older cluster's data, this is the older
+    /// cluster's id. `tern restore` and `tern cluster recover` create a cluster in this way. The
+    /// value is `None` if the cluster has no parent. Older Tern versions omit this field, which
+    /// also gives `None`.
     #[n(17)]
     pub(crate) parent: Option<Id>,
-    /// Whether the sender's cluster has data. `None` if the sender finds no nodes by DNS,
-    /// multicast, etcd or Kubernetes.
+    /// Whether the sender's cluster contains data. The value is `None` if the sender does not use
+    /// discovery (DNS, multicast, etcd or Kubernetes).
     #[n(18)]
     pub(crate) posture: Option<Posture>,
 }
 
-/// The answer to a [`Hello`].
+/// The response to a [`Hello`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Greeting {
-    /// The receiver accepts the connection, and describes itself in a [`Hello`] of its own.
+    /// The responding node accepts the connection, and describes itself in a [`Hello`] of its own.
     #[n(0)]
     Welcome(#[n(0)] Box<Hello>),
-    /// The caller was removed from the cluster.
+    /// The connecting node has been removed from the cluster.
     #[n(1)]
     Removed {
         /// Raft id of the removed member.
         #[n(0)]
         raft_id: u64,
     },
-    /// The receiver refuses the connection, for the reason in this text.
+    /// The responding node rejects the connection, for the given reason.
     #[n(2)]
     Refused(#[n(0)] String),
-    /// The caller has lost data that it had confirmed to this node. The text describes the lost
-    /// data. Only callers that send [`Hello::reach`] get this answer.
+    /// The connection is rejected because the connecting node has lost data. For example, the node
+    /// now reports a lower boot counter, Raft term or last log position than it reported earlier.
+    /// The string describes the evidence for the data loss. Older Tern versions cannot decode this
+    /// variant, so they receive `Refused` instead. An older version is recognised by the missing
+    /// [`Hello::reach`] field.
     #[n(3)]
     Forgotten(#[n(0)] String),
 }
@@ -138,7 +152,8 @@ pub struct Contact {
     /// Address of the member, in the form `host:port`.
     #[n(3)]
     pub address: String,
-    /// Number of the member's start at which it had this address; 0 if the number is unknown.
+    /// The value of the member's boot counter when it used this address. The value is 0 if the
+    /// counter is unknown.
     #[n(4)]
     #[cbor(default)]
     pub boot: u64,
@@ -162,180 +177,190 @@ pub(crate) enum Ask {
     /// Raft: asks the other node to become the leader.
     #[n(4)]
     Transfer(#[n(0)] TransferForm),
-    /// Raft: announces a snapshot, which follows in pieces.
+    /// Raft: announces a snapshot, whose data is then sent in chunks.
     #[n(5)]
     SnapshotBegin(#[n(0)] SnapshotOpening),
-    /// Raft: sends one piece of the announced snapshot.
+    /// Raft: sends one chunk of the announced snapshot.
     #[n(6)]
     SnapshotPiece {
-        /// Number of the snapshot transfer, from the answer to [`Ask::SnapshotBegin`].
+        /// The id of the snapshot transfer, from the response to [`Ask::SnapshotBegin`].
         #[n(0)]
         transfer: u64,
-        /// Number of the piece, counted from 0.
+        /// The zero-based index of this snapshot chunk.
         #[n(1)]
         piece: u32,
-        /// Content of the piece.
+        /// The bytes of this snapshot chunk.
         #[n(2)]
         #[cbor(with = "minicbor::bytes")]
         bytes: Vec<u8>,
     },
-    /// Raft: reports that all pieces of the snapshot were sent, and asks the other node to install
-    /// the snapshot.
+    /// Raft: asks the other node to install the snapshot. The leader sends this request after the
+    /// last snapshot chunk.
     #[n(7)]
     SnapshotEnd {
-        /// Number of the snapshot transfer, from the answer to [`Ask::SnapshotBegin`].
+        /// The id of the snapshot transfer, from the response to [`Ask::SnapshotBegin`].
         #[n(0)]
         transfer: u64,
     },
-    /// Asks the leader to add these proposals to the log, in this order.
+    /// Asks the leader to append these proposals to the Raft log, in the given order.
     #[n(8)]
     Forward(#[n(0)] Vec<store::Proposal>),
-    /// Asks the leader for the log index of a consistent read (Raft's ReadIndex). A node that has
-    /// applied the log up to this index knows everything that was committed before the request.
+    /// Asks the leader which log index a node must apply before it serves a consistent read (Raft's
+    /// ReadIndex). A node that has applied the log up to the returned index has seen everything
+    /// that was committed before the request.
     #[n(9)]
     ReadIndex,
-    /// Asks the other node to admit the sender, which has no cluster and is described by its
-    /// [`Hello`].
+    /// Asks the other node to admit the sender to the cluster. The sender's details are taken from
+    /// its [`Hello`].
     #[n(10)]
     Admit {
-        /// Id of the request, so that the log recognises a repeated request.
+        /// The request id, which lets the state machine recognise a retry.
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
         request: [u8; 16],
-        /// Id of the cluster that the sender wants to join. `None` if the sender accepts any
-        /// cluster.
+        /// Id of the cluster that the sender wants to join. The value is `None` if the sender is
+        /// willing to join any cluster.
         #[n(1)]
         cluster: Option<Id>,
     },
-    /// Asks for rows of the event log, as many as fit into one answer.
+    /// Asks for as many rows of the event log as fit into one response.
     #[n(11)]
     Rows {
         /// Sequence number of the first requested row.
         #[n(0)]
         from: u64,
-        /// The first sequence number after the requested rows.
+        /// The sequence number at which the requested range ends (exclusive).
         #[n(1)]
         to: u64,
     },
-    /// Asks the other node to join the sender's cluster. Only a node without devices and without
-    /// other members accepts this invitation.
+    /// Asks the other node to join the sender's cluster. The invited node accepts only if its own
+    /// cluster has no devices and no other members.
     #[n(12)]
     Invite {
         /// Address of the node to ask for admission.
         #[n(0)]
         address: String,
     },
-    /// Asks whether the other node's cluster would admit the sender after the sender has given up
-    /// its own cluster.
+    /// Asks whether the other node's cluster would accept the sender as a member. A node sends this
+    /// request before it leaves its current cluster.
     #[n(13)]
     MayJoin,
-    /// Asks the leader how many log entries each member lacks.
+    /// Asks the leader for each member's replication lag, in log entries.
     #[n(14)]
     Lags,
-    /// Asks what the other node knows about the log and about the sender. The sender may have lost
-    /// a part of the log.
+    /// Asks the receiver how far its Raft log reaches and which members are voters. The response
+    /// also says how many times the requesting node is known to have booted. A node sends this
+    /// request when it suspects that it has lost part of its own Raft log.
     #[n(15)]
     Recall,
-    /// Asks another member to take a step in a rotation of the cookie.
+    /// Asks another member to perform one step of rotating the cluster cookie.
     #[n(60)]
     Cookie(#[n(0)] cluster::rotation::Step),
 }
 
-/// The reason why a node refuses a request.
+/// The reason why a node rejects a request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Denial {
-    /// The refusing node is not the leader. The field is the leader's raft id, if the refusing node
-    /// knows it.
+    /// The responding node is not the leader. The response includes the leader's raft id, if known.
     #[n(0)]
     NotLeader(#[n(0)] Option<u64>),
-    /// Nothing can be decided now, because there is no quorum.
+    /// The cluster cannot commit anything at the moment, because it has no quorum.
     #[n(1)]
     NoQuorum,
-    /// The disk of the refusing node is full.
+    /// The responding node's disk is full.
     #[n(2)]
     DiskFull,
-    /// The refusing node is not ready to answer the request.
+    /// The responding node is not ready to handle the request.
     #[n(3)]
     NotReady,
-    /// Any other reason, as text for an operator.
+    /// The request was rejected for any other reason. The string is a message for the operator.
     #[n(4)]
     Because(#[n(0)] String),
-    /// The log has refused the request permanently. The text explains the refusal to an operator.
+    /// The replicated state machine has permanently rejected the request. The string explains the
+    /// rejection to the operator.
     #[n(5)]
     Refused(#[n(0)] String),
 }
 
-/// The answer to an [`Ask`].
+/// The response to an [`Ask`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub(crate) enum Answer {
     /// The request was accepted or carried out.
     #[n(0)]
     Yes,
-    /// The request was refused for this reason.
+    /// The request was rejected for the given reason.
     #[n(1)]
     No(#[n(0)] Denial),
-    /// Answers [`Ask::Append`].
+    /// The response to [`Ask::Append`].
     #[n(2)]
     Append(#[n(0)] AppendAnswer),
-    /// Answers [`Ask::Vote`] or [`Ask::PreVote`].
+    /// The response to [`Ask::Vote`] or [`Ask::PreVote`].
     #[n(3)]
     Vote(#[n(0)] VoteAnswer),
-    /// Answers [`Ask::SnapshotBegin`] with the number of the snapshot transfer.
+    /// The response to [`Ask::SnapshotBegin`]. The value is the id assigned to the snapshot
+    /// transfer.
     #[n(4)]
     Transfer(#[n(0)] u64),
-    /// Answers [`Ask::SnapshotEnd`] with this node's Raft vote. Also answers
-    /// [`Ask::SnapshotBegin`], if a newer leader has replaced the sender.
+    /// The response to [`Ask::SnapshotEnd`]. The response carries the node's current Raft vote, so
+    /// that the leader can detect a newer leader. If an outdated leader sends
+    /// [`Ask::SnapshotBegin`], the node rejects the snapshot by responding with this variant.
     #[n(5)]
     Standing(#[n(0)] Ballot),
-    /// Answers [`Ask::ReadIndex`] with the log index.
+    /// The log index that was requested with [`Ask::ReadIndex`].
     #[n(6)]
     Index(#[n(0)] u64),
-    /// Answers [`Ask::Admit`]: the sender is admitted to the cluster.
+    /// The response to [`Ask::Admit`] when the cluster has admitted the requesting node.
     #[n(7)]
     Admitted(#[n(0)] Box<Admission>),
-    /// Answers [`Ask::Rows`] with consecutive rows, beginning with the first requested one.
+    /// The event log rows that were requested with [`Ask::Rows`]. The rows are consecutive and
+    /// start at the first requested row.
     #[n(8)]
     Rows(#[n(0)] Vec<Row>),
-    /// Answers [`Ask::Rows`] if this node lacks the first requested row.
+    /// The responding node does not have the first row that [`Ask::Rows`] requested.
     #[n(9)]
     RowsLacking {
-        /// Number of the next event row that the answering node has; `None` if it has no later row.
+        /// The sequence number of the first available row after the missing rows. `None` if no
+        /// later row is available.
         #[n(0)]
         next: Option<u64>,
     },
-    /// Answers [`Ask::Lags`]: the number of log entries that each member lacks. The map's keys are
-    /// raft ids.
+    /// The response to [`Ask::Lags`]: each member's replication lag in log entries, keyed by raft
+    /// id.
     #[n(10)]
     Lags(#[n(0)] std::collections::BTreeMap<u64, u64>),
-    /// Answers [`Ask::Alive`]. Older versions send [`Answer::Yes`] instead, and accept any answer.
+    /// The responding node's status, sent in response to the liveness check [`Ask::Alive`]. Older
+    /// Tern versions respond to a liveness check with [`Answer::Yes`] instead. Sending this variant
+    /// to an older version is safe, because older versions accept any response to a liveness check.
     #[n(11)]
     Alive(#[n(0)] Vitals),
-    /// Answers [`Ask::Recall`].
+    /// A summary of the responding node's Raft log, sent in response to [`Ask::Recall`].
     #[n(12)]
     Recalled(#[n(0)] Box<Recollection>),
-    /// Answers [`Ask::Cookie`] when the step is on the disk.
+    /// The response to [`Ask::Cookie`]. The node performs the requested step of the cookie
+    /// rotation, and saves the result to disk before responding.
     #[n(60)]
     Cookie(#[n(0)] cluster::rotation::Report),
 }
 
-/// The state of a node, which each answer to [`Ask::Alive`] contains.
+/// The node status that is included in every response to [`Ask::Alive`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Vitals {
     #[n(0)]
     #[cbor(default)]
     pub(crate) disk_full: bool,
-    /// Whether the node is the leader and refuses commands because too many disks are full.
+    /// Whether the node is the leader and is rejecting commands because too many members have full
+    /// disks.
     #[n(1)]
     #[cbor(default)]
     pub(crate) refuses: bool,
     /// The time on the node's wall clock.
     #[n(2)]
     pub(crate) wall: Option<WallTime>,
-    /// Whether the node only votes.
+    /// Whether the node is a witness, which is a member that only votes.
     #[n(3)]
     #[cbor(default)]
     pub(crate) witness: bool,
-    /// Number of voters that have not answered the node recently.
+    /// Number of voters that have not responded to the node recently.
     #[n(4)]
     pub(crate) unheard: Option<u64>,
 }
@@ -359,7 +384,7 @@ pub(crate) struct Admission {
     /// Raft id of the new member, which no other node has ever had.
     #[n(1)]
     pub(crate) raft_id: u64,
-    /// The key that encrypts the keys in the storage of every member.
+    /// The key that encrypts all other stored keys. Every member uses the same value.
     #[n(2)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) data_key: [u8; 32],
@@ -374,10 +399,10 @@ impl core::fmt::Debug for Admission {
     }
 }
 
-/// A message that needs no answer.
+/// A one-way message, which has no response.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub(crate) enum Tell {
-    /// A message of the crate `node`, in an encoding that only `node` can read.
+    /// A message from the `node` crate, in an encoding that only that crate can read.
     #[n(0)]
     Node(
         #[n(0)]
@@ -405,7 +430,8 @@ pub(crate) enum Frame {
     Tell { body: Bytes },
 }
 
-/// Length of the head of a message in bytes: one byte for the kind and eight bytes for the number.
+/// Length of a message header in bytes: one byte for the kind and eight bytes for the request
+/// number.
 const HEAD: usize = 9;
 
 impl Frame {
@@ -423,8 +449,8 @@ impl Frame {
         bytes.freeze()
     }
 
-    /// Decodes a message from the encrypted channel. Returns `None` if this version does not know
-    /// the kind of the message.
+    /// Decodes a message from the encrypted channel. Returns `None` if this version of Tern does
+    /// not recognise the message kind.
     pub(crate) fn decode(bytes: &Bytes) -> Option<Self> {
         let number = u64::from_be_bytes(bytes.get(1..HEAD)?.try_into().ok()?);
         let body = bytes.slice(HEAD..);
@@ -442,24 +468,24 @@ pub(crate) fn encode<T: Encode<()>>(body: &T) -> Bytes {
     minicbor::to_vec(body).expect("writing to a vector cannot fail").into()
 }
 
-/// Decodes the body of a message. Returns `None` if this version cannot read the body.
+/// Decodes the body of a message. Returns `None` if this version of Tern cannot decode the body.
 pub(crate) fn decode<'b, T: Decode<'b, ()>>(body: &'b [u8]) -> Option<T> {
     minicbor::decode(body).ok()
 }
 
 impl Hello {
-    /// Whether every text in this greeting has at most [`TEXT_MAX`] bytes.
+    /// Returns whether every string in this `Hello` is at most [`TEXT_MAX`] bytes long.
     pub(crate) fn is_sound(&self) -> bool {
         let region = self.region.as_deref().unwrap_or_default();
         [&self.name, &self.address, region].iter().all(|text| text.len() <= TEXT_MAX)
     }
 
-    /// Whether the sender is a different cluster member than `meant`.
+    /// Returns whether the sender's raft id differs from the expected id (`meant`).
     pub(crate) fn is_other_than(&self, meant: Option<u64>) -> bool {
         meant.is_some_and(|meant| self.raft_id.is_some_and(|raft_id| raft_id != meant))
     }
 
-    /// If two nodes have no protocol version in common, returns a text that describes the problem.
+    /// Returns an error message if the two nodes have no protocol version in common.
     pub(crate) fn misfit(&self, other: &Self) -> Option<String> {
         let ((from, to), (other_from, other_to)) = (self.versions, other.versions);
         (to < other_from || other_to < from).then(|| {

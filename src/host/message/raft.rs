@@ -1,9 +1,9 @@
-//! Raft's requests and answers, in the form in which nodes send them to each other.
+//! The wire format of the Raft requests and responses that nodes exchange.
 //!
-//! Each type in this module corresponds to a message of openraft, and is encoded with numbered
-//! fields. Log entries have the same encoding in messages as on disk. A message contains log
-//! entries without their indexes. The receiver numbers the entries consecutively, because openraft
-//! allows no gap.
+//! Each type in this module corresponds to an openraft message, and is encoded with numbered
+//! fields. Log entries have the same encoding in messages as on disk. Log entries are sent without
+//! their indexes. The entries in a request are consecutive, so the receiver calculates their
+//! indexes from the index of the preceding entry.
 
 pub(crate) mod codec;
 pub(crate) mod types;
@@ -19,7 +19,8 @@ pub(crate) use codec::Ballot;
 use codec::{CodecError, MembersForm, Position, decode_entry, encode_entry};
 use types::{Members, SnapshotMeta, TypeConfig};
 
-/// A request to a follower to append log entries. A request without log entries is a heartbeat.
+/// A request that asks a follower to append log entries. A request without log entries is a
+/// heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AppendForm {
     #[n(0)]
@@ -51,7 +52,7 @@ impl AppendForm {
         }
     }
 
-    /// * Errors: if this version does not know the encoding of a log entry.
+    /// * Errors: a log entry has an encoding that this version of Tern does not recognise.
     pub(crate) fn build<R: AsyncRuntime>(
         self,
     ) -> Result<AppendEntriesRequest<TypeConfig<R>>, CodecError> {
@@ -67,7 +68,7 @@ impl AppendForm {
     }
 }
 
-/// The answer to an [`AppendForm`].
+/// The response to an [`AppendForm`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum AppendAnswer {
     #[n(0)]
@@ -114,9 +115,10 @@ pub(crate) struct VoteForm {
 }
 
 impl VoteForm {
-    /// Creates a request that asks for another node's last log entry, but for no vote.
+    /// Creates a dummy vote request. A node sends a dummy vote request to learn a peer's last log
+    /// position, which is part of every vote response.
     ///
-    /// * `term`, `node`: the term and the raft id of the node that asks.
+    /// * `term`, `node`: the term and the raft id of the requesting node.
     pub(crate) fn about_log(term: u64, node: u64) -> Self {
         Self { ballot: Ballot::in_term(term, node), last: None, transfer: false }
     }
@@ -137,14 +139,14 @@ impl VoteForm {
         }
     }
 
-    /// Returns whether the candidate's log reaches the entry `floor`, which is given by its term
-    /// and index.
+    /// Returns whether the candidate's log has reached at least the position `floor`. A log
+    /// position is a `(term, index)` pair.
     pub(crate) fn reaches(&self, floor: Option<(u64, u64)>) -> bool {
         self.last.map(|last| (last.term, last.index)) >= floor
     }
 }
 
-/// The answer to a [`VoteForm`].
+/// The response to a [`VoteForm`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct VoteAnswer {
     #[n(0)]
@@ -156,8 +158,8 @@ pub(crate) struct VoteAnswer {
 }
 
 impl VoteAnswer {
-    /// Returns the term and index of the answering node's last log entry; `None` if its log is
-    /// empty.
+    /// Returns the term and index of the responding node's last log entry, or `None` if that node's
+    /// log is empty.
     pub(crate) fn last_entry(&self) -> Option<(u64, u64)> {
         self.last.map(|last| (last.term, last.index))
     }
@@ -179,7 +181,7 @@ impl VoteAnswer {
     }
 }
 
-/// A request to another voter to become the leader.
+/// A request in which the current leader asks another voter to take over as leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct TransferForm {
     #[n(0)]
@@ -205,7 +207,7 @@ impl TransferForm {
     }
 }
 
-/// Announces a snapshot, which follows in pieces.
+/// Announces a snapshot, whose data is then sent in chunks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SnapshotOpening {
     #[n(0)]
@@ -216,7 +218,7 @@ pub(crate) struct SnapshotOpening {
     members_at: Option<Position>,
     #[n(3)]
     members: MembersForm,
-    /// Number of pieces of the snapshot.
+    /// The number of chunks in the snapshot.
     #[n(4)]
     pub(crate) pieces: u32,
 }

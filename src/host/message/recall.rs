@@ -1,4 +1,4 @@
-//! Defines the messages with which a member finds out whether it has lost a part of the log.
+//! Defines the messages that a member uses to find out whether it has lost part of its Raft log.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +6,8 @@ use minicbor::{Decode, Encode};
 
 use super::raft::types::LogId;
 
-/// The term and the last log entry of a node. The terms are compared first, then the last log
-/// entries.
+/// A node's Raft term and the position of its last log entry. Values of this type are ordered by
+/// term first, and then by last log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct Reach {
     /// The highest term in which the node has voted or followed a leader.
@@ -18,24 +18,27 @@ pub(crate) struct Reach {
     pub(crate) last: Option<(u64, u64)>,
 }
 
-/// Returns the term and index of a log entry, in the order in which Raft compares logs.
+/// Returns a log entry's `(term, index)`. The tuples sort by term and then by index, which is how
+/// Raft decides which log is more up to date.
 pub(crate) fn place(log_id: &LogId) -> (u64, u64) {
     (log_id.committed_leader_id().term, log_id.index())
 }
 
-/// A member's knowledge about the log and about the node that asks for it.
+/// A node that suspects that it has lost data queries the other members, and each member sends this
+/// response. The response summarises the member's own Raft log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Recollection {
-    /// The term and the last log entry on the member's disk.
+    /// The Raft term and the position of the last log entry, as stored on the member's disk.
     #[n(0)]
     pub(crate) reach: Reach,
     /// Raft ids of the voters, according to the last membership change in the member's log.
     #[n(1)]
     pub(crate) voters: BTreeSet<u64>,
-    /// The highest number of the asking node's starts in the member's log.
+    /// How many times the requesting node has booted. The responding member looks up the
+    /// requester's boot count in its own Raft log.
     #[n(2)]
     pub(crate) starts: u64,
-    /// Whether a majority of the voters currently commits log entries without the asking node.
+    /// Whether the cluster can currently commit log entries without the requesting node.
     #[n(3)]
     pub(crate) decides: bool,
 }

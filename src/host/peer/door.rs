@@ -1,10 +1,11 @@
-//! The listening side of the links between nodes: accepts connections, checks the cookie, exchanges
-//! greetings, and passes on requests.
+//! Handles incoming connections from other nodes. This module accepts each connection, verifies the
+//! cluster cookie, exchanges `Hello` messages and dispatches requests.
 //!
-//! A connecting node that does not know the cookie gets no answer, not even one byte. The number of
-//! connections is limited, and any connection above the limit is closed immediately. The number of
-//! unfinished handshakes has its own limit. If there are too many unfinished handshakes, the oldest
-//! one is ended. Unfinished handshakes therefore cannot lock out other nodes.
+//! A client that does not know the cluster cookie receives no response at all, not even one byte.
+//! The number of connections is limited, and any further connection is closed immediately. The
+//! number of handshakes in progress has a separate limit. If too many handshakes are in progress,
+//! the oldest handshake is aborted. Aborting the oldest handshake ensures that stalled handshakes
+//! cannot lock out other nodes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,28 +30,31 @@ use crate::runtime::{
 };
 use crate::world::{ReaderOf, StreamOf, World, WriterOf};
 
-/// Time limit for the handshake and the greeting of a new connection together.
+/// Combined timeout for the handshake and the exchange of `Hello` messages on a new connection.
 const GREETING_MAX: Duration = Duration::from_secs(3);
-/// Maximum number of handshakes that can be unfinished at a time.
+/// Maximum number of handshakes that can be in progress at the same time.
 const HANDSHAKES_MAX: usize = 32;
-/// Maximum number of connections from other nodes at a time.
+/// Maximum number of concurrent connections from other nodes.
 const CONNECTIONS_MAX: usize = 64;
-/// Maximum number of accepted connections that are not closed yet. The number is limited because
-/// each connection is an open file. A connection that has ended still counts until this node has
-/// closed it. This node immediately closes any connection above this limit.
+/// Maximum number of accepted sockets that this node has not closed yet. The limit is needed
+/// because each socket uses a file descriptor. A socket counts towards the limit until it is
+/// actually closed, even if the connection is no longer in use. When the limit is reached, this
+/// node closes every new connection immediately.
 const VISITS_MAX: usize = HANDSHAKES_MAX + CONNECTIONS_MAX;
-/// Maximum number of requests of one peer that are answered at the same time. While a peer has this
-/// many unanswered requests, this node reads nothing more from it.
+/// Maximum number of requests from one peer that this node handles concurrently. While a peer has
+/// this many pending requests, this node stops reading from the peer's connection.
 const ASKS_MAX: usize = 256;
-/// Pause after an attempt to accept a connection has failed.
+/// Delay before accepting connections again after `accept` has failed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// Time limit for the other node to receive an answer.
+/// Timeout for writing responses to a peer.
 const WRITE_MAX: Duration = Duration::from_secs(5);
-/// The node closes a connection that has brought no data for this long. A running peer is never
-/// silent that long, because it regularly asks whether this node is alive.
+/// The node closes a connection on which it has received no data for this long. A running peer
+/// never reaches this idle timeout, because peers send regular liveness checks.
 const SILENT_MAX: Duration = Duration::from_secs(10);
 
-/// The refusal of a request that only a newer version knows. Newer versions recognise this text.
+/// The error text that this node returns when it cannot decode a request from a newer Tern version.
+/// Do not change the wording: newer nodes compare errors against this string to detect that a
+/// request is not supported.
 pub(crate) const UNKNOWN_ASK: &str = "this node does not know that question";
 
 /// The node at the other end of an accepted connection.
@@ -60,16 +64,16 @@ pub(crate) struct Caller {
     pub(crate) hello: Arc<Hello>,
 }
 
-/// Answers the requests and handles the messages of other nodes.
+/// Handles requests and one-way messages from other nodes.
 pub(crate) trait Desk: Send + Sync + 'static {
-    /// Answers one request of another node.
+    /// Handles one request from another node, and returns the response.
     fn answer(&self, caller: &Caller, ask: Ask) -> impl Future<Output = Answer> + Send;
 
-    /// Handles a message that needs no answer. This node reads the sender's next message only after
-    /// the function has returned.
+    /// Handles a one-way message from another node. This node does not read the sender's next
+    /// message until this function has completed.
     fn hear(&self, caller: &Caller, tell: Tell) -> impl Future<Output = ()> + Send;
 
-    /// Returns the state of this node for its next answer to [`Ask::Alive`].
+    /// Returns the node status to include in the next response to [`Ask::Alive`].
     fn vitals(&self) -> Vitals;
 }
 
@@ -82,18 +86,18 @@ pub(crate) struct Door<W: World, D> {
     latest: Latest<W::Runtime>,
 }
 
-/// The unfinished handshakes, oldest first, each with a channel that ends it.
+/// The handshakes in progress, oldest first, each with a channel for aborting it.
 struct Knocks<R: AsyncRuntime> {
     next: u64,
     open: BTreeMap<u64, OnceTx<R, ()>>,
 }
 
 impl<R: AsyncRuntime> Knocks<R> {
-    /// Adds a handshake. If there are [`HANDSHAKES_MAX`] unfinished handshakes already, the
-    /// function ends the oldest one.
+    /// Registers a new handshake. If [`HANDSHAKES_MAX`] handshakes are already in progress, this
+    /// function aborts the oldest.
     ///
-    /// * Returns the number of the handshake, and a channel that signals when the handshake must
-    ///   end.
+    /// * Returns the id of the new handshake, and a channel that signals when the handshake must be
+    ///   aborted.
     fn enter(&mut self) -> (u64, OnceRx<R, ()>) {
         if self.open.len() >= HANDSHAKES_MAX
             && let Some((_, oldest)) = self.open.pop_first()
@@ -107,11 +111,12 @@ impl<R: AsyncRuntime> Knocks<R> {
     }
 }
 
-/// Counts one open connection as long as this value exists.
+/// A guard that decrements the count of open connections when it is dropped.
 struct Counted<'a>(&'a AtomicUsize);
 
 impl<'a> Counted<'a> {
-    /// Counts one more connection. Returns `None` if `limit` connections are already open.
+    /// Increments the count of open connections, and returns a guard that decrements it when
+    /// dropped. Returns `None` if `limit` connections are already open.
     fn enter(counter: &'a AtomicUsize, limit: usize) -> Option<Self> {
         let entered = counter.fetch_add(1, Ordering::Relaxed) < limit;
         let counted = Self(counter);
@@ -238,16 +243,18 @@ struct Visit<W: World> {
     cookie: CookieKey,
 }
 
-/// Reads the requests and messages of one peer, and passes them to the [`Desk`].
+/// Reads the requests and messages from one peer, and passes them to the request handler
+/// ([`Desk`]).
 struct Reception<W: World, D> {
     peers: Peers<W>,
     desk: Arc<D>,
     caller: Caller,
-    /// The key of the cookie with which the caller has connected.
+    /// The pre-shared key that the peer used in this connection's handshake. The key is derived
+    /// from a cluster cookie.
     cookie: CookieKey,
     outbox: Mailbox<W::Runtime, Bytes>,
     open: Arc<AtomicUsize>,
-    /// Number of requests that were answered so far.
+    /// The number of requests that have been handled so far.
     done: Arc<Mutex<WatchTx<W::Runtime, u64>>>,
 }
 
@@ -265,15 +272,16 @@ impl<W: World, D: Desk> Reception<W, D> {
                 return;
             }
             self.peers.note_spoke(&self.caller);
-            // The caller was removed from the cluster. When the removed node connects again, the
-            // answer to its greeting reports the removal.
+            // Close the connection if the peer has been removed from the cluster. The peer does not
+            // know about its removal yet. When the peer reconnects, this node will send a removal
+            // notice in the handshake.
             if self.peers.is_revoked(self.caller.key, &self.caller.hello) {
                 return;
             }
             match Frame::decode(&bytes) {
                 Some(Frame::Ask { number, body }) => self.ask(number, &body),
                 Some(Frame::Tell { body }) => {
-                    // Ignore messages of a kind that only a newer version knows.
+                    // Ignore message kinds that were introduced by a newer Tern version.
                     if let Some(tell) = decode::<Tell>(&body) {
                         self.desk.hear(&self.caller, tell).await;
                     }
@@ -283,8 +291,10 @@ impl<W: World, D: Desk> Reception<W, D> {
         }
     }
 
-    /// Returns whether a rotation has dropped the cookie with which the caller has connected. A
-    /// member has proved its own key and keeps its connection, so a rotation interrupts nothing.
+    /// Returns whether to close this connection because the peer's cluster cookie is no longer
+    /// valid. A member stays connected even if its cluster cookie is outdated, because the
+    /// handshake also verified the member's identity key. A cookie rotation therefore never
+    /// interrupts connections between members.
     fn is_shut_out(&self) -> bool {
         let CookieKeys { current, other } = self.peers.cookies();
         let is_accepted = self.cookie == current || other.as_ref() == Some(&self.cookie);

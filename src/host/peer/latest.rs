@@ -1,8 +1,9 @@
-//! Keeps only the latest connection of each link open.
+//! Closes a peer's previous TCP connection when the peer reconnects.
 //!
-//! A node can replace a connection and send newer messages over the new one. The network can still
-//! deliver messages of the replaced connection. If old connections stayed open, an old proposal
-//! could be decided after newer ones.
+//! A peer can replace a connection and send newer messages over the new connection. Meanwhile, the
+//! network might deliver delayed messages on the old connection. Closing the old connection
+//! discards the delayed messages. Otherwise, an old proposal could arrive late and be committed
+//! after newer proposals.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,14 +13,17 @@ use cluster::identity::NodeKey;
 use super::door::Caller;
 use crate::runtime::{AsyncRuntime, OnceRx, OnceTx, OneshotSender, once};
 
-/// Identifies a link: key of the other node, start time of its process, and link number within this
-/// process.
+/// Identifies a peer link by the peer's identity key, the start time of the peer's process, and the
+/// link's id within that process.
 type Name = (NodeKey, i64, u64);
 
-/// The number of each link's latest connection, and the channel that ends this connection.
+/// For each peer link, the sequence number of its latest TCP connection and a channel for closing
+/// that connection.
 type Connections<R> = BTreeMap<Name, (u64, OnceTx<R, ()>)>;
 
-/// The latest connection of each link from another node to this node.
+/// Tracks the newest incoming TCP connection for each peer link. A peer link is a peer's long-lived
+/// channel to this node, and outlives any single TCP connection. Whenever the TCP connection fails,
+/// the peer opens a new one.
 pub(super) struct Latest<R: AsyncRuntime>(Arc<Mutex<Connections<R>>>);
 
 impl<R: AsyncRuntime> Latest<R> {
@@ -31,11 +35,12 @@ impl<R: AsyncRuntime> Latest<R> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a connection, and ends the earlier connection of the same link.
+    /// Registers a peer's new TCP connection, and closes the older connection that it replaces.
     ///
-    /// * Returns a channel that signals the end of the connection, and a guard. The caller keeps
-    ///   the guard while the connection is open. Returns `None` if a newer connection of the link
-    ///   is already registered.
+    /// * Returns a channel that signals when the connection must be closed, and a guard that keeps
+    ///   the connection registered. The caller must hold the guard for as long as the connection is
+    ///   open. Returns `None` if the peer has already replaced this connection with a newer
+    ///   connection.
     pub(super) fn enter(&self, caller: &Caller) -> Option<(OnceRx<R, ()>, Open<R>)> {
         let (end, ending) = once::<R, ()>();
         let Some((link, number)) = caller.hello.connection else {
@@ -55,10 +60,11 @@ impl<R: AsyncRuntime> Latest<R> {
     }
 }
 
-/// A guard for an open connection.
+/// A guard for an entry in the table of open connections. Dropping the guard removes the entry.
 pub(super) enum Open<R: AsyncRuntime> {
-    /// The other node's version does not number its connections, so a later connection cannot
-    /// replace this one.
+    /// The peer runs an older Tern version, which does not number its connections. Without sequence
+    /// numbers, this node cannot tell which of a peer's connections is the newest, so it leaves
+    /// them all open.
     Unnumbered {
         _end: OnceTx<R, ()>,
     },

@@ -1,12 +1,13 @@
-//! The link to one other node: connects, sends requests, and connects again when the connection has
-//! broken.
+//! The outgoing link to one peer. A link connects, sends requests, and reconnects whenever the
+//! connection breaks.
 //!
-//! Without a connection, requests fail immediately. If the connection breaks before the answer
-//! arrives, the outcome of the request is *unknown*. Every quarter of a second, a link asks whether
-//! the other node is alive, and measures the round-trip time. If no answer arrives for three
-//! seconds, the link closes its connection.
+//! While the link is disconnected, requests fail immediately. If the connection breaks before the
+//! response arrives, the outcome of the request is *unknown*. Every 250 ms, a link sends a liveness
+//! check to the peer and measures the round-trip time. If the peer is silent for three seconds, the
+//! link closes the TCP connection and reconnects.
 //!
-//! * `call`: connects once, and finds out which node answers.
+//! * The submodule `call` makes a single connection attempt and checks the identity of the remote
+//!   node.
 
 mod call;
 
@@ -34,29 +35,30 @@ use call::Failure;
 
 /// Maximum number of IP addresses that are tried for one host name.
 pub(crate) const HOST_PLACES_MAX: usize = 16;
-/// Time limit for connecting a link, including the handshake.
+/// Timeout for establishing a connection, including the handshake.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
-/// Time limit for the other node to receive the bytes that this node has written.
+/// Timeout for writing data to the peer.
 const WRITE_MAX: Duration = Duration::from_secs(5);
-/// Shortest and longest pause between two attempts to connect.
+/// Minimum and maximum delay between connection attempts.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
-/// How often a link asks whether the other node is alive.
+/// How often a link sends a liveness check to the peer.
 const ALIVE_EVERY: Duration = Duration::from_millis(250);
-/// A node that has sent nothing for this long counts as unreachable.
+/// A peer that has sent nothing for this long is considered unreachable.
 pub(crate) const SILENT_AFTER: Duration = Duration::from_millis(1_000);
 /// A link that has received nothing for this long closes its connection.
 const DEAD_AFTER: Duration = Duration::from_secs(3);
-/// The state of a new link before its first try to connect.
+/// The status text of a new link before its first connection attempt.
 pub(crate) const NOT_TRIED: &str = "not tried yet";
-/// The state of a link whose connection has ended.
+/// The status text of a link that has lost its connection.
 const BROKEN: &str = "the connection has broken";
-/// The error for a message to the old raft id of a node that now has a new one.
+/// The error message used when a peer no longer has the expected raft id. This happens after the
+/// peer has rejoined the cluster as a new member.
 pub(crate) const ANOTHER_MEMBER: &str = "that node is another member by now";
-/// Maximum number of bytes that can wait to be sent to the other node. Above this limit, the link
-/// refuses requests and drops other messages.
+/// Maximum number of bytes that can be queued for sending to the peer. When the send queue is full,
+/// the link rejects requests and drops one-way messages.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// The reason why a request got no answer.
+/// The reason why a request received no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum AskError {
     /// The request was not sent.
@@ -67,21 +69,23 @@ pub(crate) enum AskError {
     Unknown,
 }
 
-/// Which node must answer at the other end of a link.
+/// Specifies which node an outgoing connection is meant to reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Whom {
-    /// The link accepts an answer from any node.
+    /// Any node is acceptable, whatever its identity key.
     Anybody,
-    /// Any member of this node's cluster must answer. The greeting of the member contains its
-    /// current address.
+    /// The remote node can be any one of this cluster's members. The member reports its current
+    /// address in its `Hello` message.
     Fellow,
-    /// The node with this identity key must answer.
+    /// The remote node must have this identity key.
     Node(NodeKey),
-    /// The link accepts an answer from any node. A missing answer is not logged, because the
-    /// address comes from discovery or belongs to a former member, and can be out of date.
+    /// The address is only a guess: any node might be listening there, or none. Addresses from
+    /// discovery or from former members might be out of date, so connection failures are expected
+    /// and are not logged.
     Guessed,
-    /// The member with this identity key and raft id must answer. A removed node that joins again
-    /// has the same key, but it is a new member with a new raft id.
+    /// The remote node must be the member with this identity key and raft id. A node that is
+    /// removed and later rejoins has the same key but a new raft id. The identity key alone
+    /// therefore cannot distinguish the new member from the removed one.
     Member(NodeKey, u64),
 }
 
@@ -105,21 +109,22 @@ impl Whom {
 /// The state of a link to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Line {
-    /// The text says why the link has no connection.
+    /// The link is disconnected, and the string gives the reason.
     Down(Arc<str>),
     /// The link is connected to the node with this identity key.
     Up { key: NodeKey, hello: Arc<Hello> },
-    /// The other node says that this node was removed from the cluster.
+    /// The peer reports that this node has been removed from the cluster.
     Removed,
 }
 
-/// A message that waits to be sent over a link.
+/// A message that is queued for sending over a link.
 enum Outgoing<R: AsyncRuntime> {
     Ask { body: Bytes, answer: OnceTx<R, Result<Bytes, AskError>> },
     Tell { body: Bytes },
 }
 
-/// Time of the last received data on the link, the round-trip time, and the other node's state.
+/// A link's health data: when data was last received, the round-trip time, and the status that the
+/// peer last reported.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pulse {
     heard: Option<Instant>,
@@ -130,11 +135,11 @@ struct Pulse {
 
 struct Shared<W: World> {
     peers: Peers<W>,
-    /// Number of this link, unique on this node.
+    /// The id of this link, which is unique within this process.
     number: u64,
-    /// Number of greetings that were sent over this link so far.
+    /// The number of `Hello` messages that this link has sent so far, one for each new connection.
     greetings: AtomicU64,
-    /// Possible addresses of the other node. The most promising address comes first.
+    /// The candidate addresses of the peer. The address that is most likely to work comes first.
     addresses: Mutex<Vec<String>>,
     whom: Whom,
     line: Mutex<WatchTx<W::Runtime, Line>>,
@@ -144,8 +149,8 @@ struct Shared<W: World> {
     waiting: AtomicUsize,
 }
 
-/// The link to one other node. All clones share one link, and [`Link::close`] ends it for all of
-/// them.
+/// The link to one other node. All clones refer to the same link, so [`Link::close`] closes the
+/// link for every clone.
 pub(crate) struct Link<W: World> {
     shared: Arc<Shared<W>>,
     outbox: Mailbox<W::Runtime, Outgoing<W::Runtime>>,
@@ -165,7 +170,7 @@ impl<W: World> Clone for Link<W> {
 }
 
 impl<W: World> Link<W> {
-    /// Creates a link to `address`. The link connects in the background.
+    /// Creates a link to `address`. The TCP connection is established in a background task.
     pub(crate) fn open(peers: Peers<W>, address: String, whom: Whom) -> Self {
         let (line, watch) = watched::<W::Runtime, _>(Line::Down(NOT_TRIED.into()));
         let (end, ending) = watched::<W::Runtime, _>(false);
@@ -185,10 +190,10 @@ impl<W: World> Link<W> {
         Self { shared, outbox, line: watch, end: Arc::new(Mutex::new(end)) }
     }
 
-    /// Sets the addresses of the other node for the next connection. The most promising address
-    /// comes first.
+    /// Sets the peer addresses to try for the next connection. The address that is most likely to
+    /// work must come first.
     ///
-    /// * Returns whether the first address has changed.
+    /// * Returns whether the peer's preferred address, which is the first in the list, has changed.
     pub(crate) fn readdress(&self, addresses: Vec<String>) -> bool {
         let mut current = self.shared.addresses.lock().unwrap_or_else(PoisonError::into_inner);
         let changes = current.first() != addresses.first();
@@ -196,27 +201,27 @@ impl<W: World> Link<W> {
         changes
     }
 
-    /// Ends the link, and fails all requests that still wait for an answer.
+    /// Closes the link, and fails all requests that are waiting for a response.
     pub(crate) fn close(&self) {
         self.end.lock().unwrap_or_else(PoisonError::into_inner).send(true).ok();
     }
 
-    /// Returns the state of the link, as a value that can be watched.
+    /// Returns a watch channel that tracks the state of the link.
     pub(crate) fn line(&self) -> WatchRx<W::Runtime, Line> {
         self.line.clone()
     }
 
-    /// Returns the present state of the link.
+    /// Returns the current state of the link.
     pub(crate) fn now(&self) -> Line {
         self.line.borrow_watched().clone()
     }
 
-    /// Whether the link is connected.
+    /// Returns whether the link is connected.
     pub(crate) fn is_up(&self) -> bool {
         matches!(&*self.line.borrow_watched(), Line::Up { .. })
     }
 
-    /// Whether the link is connected and the other node has given a sign of life within
+    /// Returns whether the link is connected and has received data from the peer within the last
     /// [`SILENT_AFTER`].
     pub(crate) fn is_lively(&self) -> bool {
         let heard = self.shared.pulse().heard;
@@ -224,8 +229,8 @@ impl<W: World> Link<W> {
         self.is_up() && heard.is_some_and(|heard| now.since(heard) < SILENT_AFTER)
     }
 
-    /// Returns the reason why the link has no connection. Returns `None` if the link is connected,
-    /// or if this node was removed.
+    /// Returns the reason why the link is disconnected. Returns `None` if the link is connected, or
+    /// if this node has been removed from the cluster.
     pub(crate) fn why_down(&self) -> Option<String> {
         match &*self.line.borrow_watched() {
             Line::Down(why) => Some(why.to_string()),
@@ -233,34 +238,35 @@ impl<W: World> Link<W> {
         }
     }
 
-    /// Whether the other node says that this node was removed from the cluster.
+    /// Returns whether the peer reports that this node has been removed from the cluster.
     pub(crate) fn is_removed(&self) -> bool {
         matches!(&*self.line.borrow_watched(), Line::Removed)
     }
 
-    /// Returns the number of the current connection. A new number means that the other node may
-    /// have restarted and forgotten earlier messages.
+    /// Returns a counter that increases each time the link establishes a connection. If two calls
+    /// return different values, the link has reconnected in between. The peer might then have
+    /// restarted and forgotten earlier messages.
     pub(crate) fn connection(&self) -> u64 {
         self.shared.connections.load(Ordering::Relaxed)
     }
 
-    /// Estimates how long a message takes to reach the other node: half of the last round-trip
-    /// time.
+    /// Estimates the one-way latency to the peer as half of the last round-trip time.
     pub(crate) fn transit(&self) -> Duration {
         self.shared.pulse().round_trip / 2
     }
 
-    /// Returns the best reading of the other node's wall clock; `None` if there is no reading.
+    /// Returns a recent reading of the peer's wall clock, or `None` if there is none. If the peer's
+    /// clock has been read several times recently, the function returns the most precise reading.
     pub(crate) fn clock(&self) -> Option<Reading> {
         self.shared.pulse().clock
     }
 
-    /// Returns the last state that the other node has reported.
+    /// Returns the status that the peer last reported.
     pub(crate) fn vitals(&self) -> Vitals {
         self.shared.pulse().vitals
     }
 
-    /// Sends a request, and waits at most `patience` for the answer.
+    /// Sends a request and waits for the response, with `patience` as the timeout.
     pub(crate) async fn ask(&self, ask: &Ask, patience: Duration) -> Result<Answer, AskError> {
         if let Line::Down(why) = &*self.line.borrow_watched() {
             return Err(AskError::Unreachable(why.to_string()));
@@ -278,8 +284,8 @@ impl<W: World> Link<W> {
         decode(&bytes).ok_or(AskError::Unknown)
     }
 
-    /// Sends a message that needs no answer. Returns false if the message was not sent; true does
-    /// not prove its delivery.
+    /// Sends a one-way message. Returns false if the message was not sent. A result of true does
+    /// not guarantee delivery.
     pub(crate) fn tell(&self, tell: &Tell) -> bool {
         let body = encode(tell);
         let goes = self.is_up() && self.shared.has_room(body.len());
@@ -327,7 +333,8 @@ impl<W: World> Shared<W> {
         }
     }
 
-    /// Connects once, uses the connection until it ends, and then pauses.
+    /// Makes one connection attempt, uses the connection until it breaks, and then waits before the
+    /// next attempt.
     async fn once(
         &self,
         inbox: &mut Inbox<W::Runtime, Outgoing<W::Runtime>>,
@@ -337,8 +344,8 @@ impl<W: World> Shared<W> {
             Ok((connection, hello)) => {
                 *pause = PAUSE.0;
                 let key = connection.peer;
-                // Drop the messages that were queued while there was no connection, because they
-                // are out of date.
+                // Drop the messages that were queued while the link was disconnected, because they
+                // are stale.
                 self.refuse(inbox, "not connected");
                 self.heard(None);
                 self.connections.fetch_add(1, Ordering::Relaxed);
@@ -363,15 +370,16 @@ impl<W: World> Shared<W> {
     fn heard(&self, round_trip: Option<Duration>) {
         let mut pulse = self.pulse.lock().unwrap_or_else(PoisonError::into_inner);
         pulse.heard = Some(self.peers.now());
-        // Ignore a round-trip time of `SILENT_AFTER` or more, because one of the processes was
-        // probably paused.
+        // Discard a round-trip time of `SILENT_AFTER` or more as an outlier. Such a long delay
+        // probably means that a process was paused, not that the network is slow.
         if let Some(round_trip) = round_trip.filter(|round_trip| *round_trip < SILENT_AFTER) {
             pulse.round_trip = round_trip;
         }
     }
 
-    /// Reads the other node's state from its answer to a request that was sent at `asked`. After a
-    /// long round trip, the answer does not update the reading of the wall clock.
+    /// Extracts the peer's status from the response to a liveness check. The argument `asked` is
+    /// the time at which this node sent the liveness check. If the response was slow to arrive, the
+    /// peer's wall-clock time in the response is too imprecise and is ignored.
     fn read_vitals(&self, body: &[u8], asked: Instant, now: Instant) {
         let Some(Answer::Alive(vitals)) = decode(body) else { return };
         let mut pulse = self.pulse.lock().unwrap_or_else(PoisonError::into_inner);
@@ -396,7 +404,7 @@ impl<W: World> Shared<W> {
         }
     }
 
-    /// Sends and receives over a connection until the connection ends.
+    /// Sends and receives messages over a connection until the connection closes.
     async fn converse(
         &self,
         connection: Connection<W>,
@@ -412,8 +420,8 @@ impl<W: World> Shared<W> {
 
     async fn read(&self, mut opener: Opener<ReaderOf<W>>, pending: &Pending<W::Runtime>) {
         while let Ok(bytes) = opener.next().await {
-            // The other node sends only answers over this connection. The other node sends its
-            // requests over its own connection.
+            // The peer must send nothing but responses over this connection. The peer sends its own
+            // requests over a separate connection, which the peer opens.
             let Some(Frame::Answer { number, body }) = Frame::decode(&bytes) else { return };
             match pending.take(number) {
                 Some(Waiting::Ask(answer)) => {
@@ -496,7 +504,7 @@ enum Waiting<R: AsyncRuntime> {
     Alive(Instant),
 }
 
-/// The requests that were sent over one connection and have no answer yet.
+/// The requests that are in flight on one connection.
 struct Pending<R: AsyncRuntime>(Mutex<Asked<R>>);
 
 struct Asked<R: AsyncRuntime> {
@@ -523,7 +531,7 @@ impl<R: AsyncRuntime> Pending<R> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).waiting.remove(&number)
     }
 
-    /// Whether the link must check again that the other node is alive.
+    /// Returns whether the next liveness check is due.
     fn wants_alive(&self, now: Instant) -> bool {
         let asked = self.0.lock().unwrap_or_else(PoisonError::into_inner).alive_asked;
         asked.is_none_or(|asked| now.since(asked) >= ALIVE_EVERY)

@@ -1,12 +1,16 @@
-//! Decides which processes of other nodes this node accepts.
+//! Detects peers that must not be allowed to connect: clones of a running node, and members whose
+//! storage was rolled back.
 //!
-//! Each identity key belongs to one node. A copied data folder or a copied machine gives the same
-//! key to a second process. While one process with a key answers, this node refuses all other
-//! processes with that key. A higher number of starts gives no process precedence.
+//! Each identity key is meant to belong to exactly one node. If a data folder or a whole machine is
+//! cloned, a second process can run with the same identity key. If two processes share a key, the
+//! first to connect wins. This node rejects the second process for as long as the first stays
+//! responsive. Even a higher boot counter does not let the second process replace the first.
 //!
-//! This node also remembers what each member's storage contained: the number of starts, the vote,
-//! and the confirmed log entries. A member whose storage contains less runs on an older state of
-//! its data folder. Raft must not count such a member as a holder of log entries that it has lost.
+//! For each member, this node also remembers the highest values seen of the boot counter, the Raft
+//! term and the acknowledged log position. These values never decrease in normal operation. If a
+//! member's boot counter, term or log position goes backwards, its data folder has been rolled
+//! back. This node rejects a member whose data folder has been rolled back. Raft is safe only if
+//! members never lose log entries after acknowledging them.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +22,13 @@ use super::link::SILENT_AFTER;
 use crate::message::peer::Hello;
 use crate::message::recall::Reach;
 
-/// The end of the refusal text for two processes that run with copies of one data folder. The
-/// refusal text begins with the addresses of both processes.
+/// The error message used when a data folder has been copied and both copies are running. The full
+/// message starts with the network addresses of the two nodes.
 pub(crate) const TWO_PROCESSES: &str = "two processes run with one identity (a copied data \
                                         folder?): end one of them, and give it an empty data \
                                         folder";
 
-/// One start of a node's process.
+/// Identifies one run of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Process {
     boot: u64,
@@ -32,7 +36,7 @@ struct Process {
     address: String,
 }
 
-/// A process that has connected to this node.
+/// A peer process that has connected to this node.
 #[derive(Clone, Debug)]
 struct Living {
     process: Process,
@@ -40,40 +44,49 @@ struct Living {
     connections: usize,
     /// Time at which the process last sent data.
     heard: Instant,
-    /// The start time of another process with the same key, and the time at which that process
-    /// first connected.
+    /// The latest conflicting connection attempt, in which a second process used the same identity
+    /// key. `None` if no other process has tried. The tuple holds the time at which the second
+    /// process started, and the time at which it first tried to connect.
     rival: Option<(i64, Instant)>,
 }
 
-/// The minimum content of a member's storage.
+/// The highest boot counter and Raft position that this node has seen from a member. If the member
+/// later reports a lower boot counter or an earlier Raft position, it has lost data.
 #[derive(Clone, Debug, Default)]
 struct Past {
     boot: u64,
-    /// Start time of the process with the start number `boot`, if this node has met that process.
+    /// The process start time that the member reported together with the boot counter `boot`.
+    /// `None` if this node has not received a `Hello` with this boot counter.
     started: Option<i64>,
-    /// The vote and the log entries that the member has confirmed to this node.
+    /// The highest Raft term and log position that the member has acknowledged to this node.
     reach: Reach,
-    /// The start time of the process that has last confirmed something. A process says in its
-    /// greeting what it had at its start, which may be less than it has confirmed since.
+    /// Identifies which process sent the member's latest acknowledgement. A process is identified
+    /// by the time at which it started. A `Hello` always reports the term and log position that the
+    /// sender had at boot. When a running peer reconnects, its `Hello` still reports those
+    /// boot-time values, although the peer might have acknowledged newer entries. This does not
+    /// indicate data loss.
     confirmed_by: Option<i64>,
 }
 
-/// The reason why this node refuses a process.
+/// The reason why this node rejects a connection from a peer process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Objection {
-    /// Another process with the same key is running.
+    /// Another running process already uses the same node identity key.
     Twin {
         why: String,
-        /// Whether the other process has sent data since the refused process connected. Otherwise
-        /// the other process may have just ended.
+        /// True if this node is certain that two processes are running with the same identity key.
+        /// The flag is set when the first process sends data after the second has tried to connect,
+        /// which proves that both are alive. Until the first process sends data again, the second
+        /// process might just be the same node after a restart.
         is_sure: bool,
     },
-    /// The member's storage contains less than before.
+    /// The member has lost data that it is known to have stored earlier.
     Forgotten(String),
 }
 
-/// The processes of other nodes that this node has met. A node counts its starts separately for
-/// each cluster and each raft id.
+/// Tracks the peer processes from which this node has received a `Hello`. A peer's boot counter is
+/// tracked separately for each cluster and raft id. Boot counters are therefore not compared across
+/// a change of raft id or cluster.
 #[derive(Debug, Default)]
 pub(super) struct Lives {
     living: BTreeMap<NodeKey, Living>,
@@ -91,8 +104,9 @@ impl Process {
 }
 
 impl Past {
-    /// Returns the reason why the storage of a new process is outdated; `None` if the storage is up
-    /// to date.
+    /// Checks whether a restarted peer has lost data. A peer has lost data if its `Hello` reports
+    /// fewer boots, an older term or a shorter log than the peer had before. Returns a message that
+    /// describes the data loss, or `None` if no loss is detected.
     fn lacks(&self, hello: &Hello) -> Option<String> {
         let Hello { boot, ref name, .. } = *hello;
         if boot < self.boot || (boot == self.boot && self.started.is_some()) {
@@ -114,18 +128,21 @@ impl Past {
 }
 
 impl Lives {
-    /// Returns the running process with this key, if that process is not the sender of `hello`.
+    /// Checks whether two processes are using the same identity key. Returns the connected process
+    /// that uses `key`. Returns `None` if that process is unresponsive, or is itself the sender of
+    /// `hello`.
     fn other(&mut self, now: Instant, key: NodeKey, hello: &Hello) -> Option<&mut Living> {
         let living = self.living.get_mut(&key).filter(|living| !living.process.is(hello))?;
         (now.since(living.heard) < SILENT_AFTER).then_some(living)
     }
 
-    /// Returns whether a process other than the sender of `hello` is running with this key.
+    /// Returns whether the sender of `hello` is a duplicate, meaning that another live process is
+    /// already using its identity key.
     pub(super) fn has_other(&mut self, now: Instant, key: NodeKey, hello: &Hello) -> bool {
         self.other(now, key, hello).is_some()
     }
 
-    /// Decides whether this node accepts the process that has sent `hello`.
+    /// Decides whether to accept a connection, based on the peer's `Hello` message.
     pub(super) fn judge(
         &mut self,
         now: Instant,
@@ -159,8 +176,10 @@ impl Lives {
         Ok(())
     }
 
-    /// Records that a process has opened a connection. A process on a copied data folder is
-    /// ignored, because the original process can start at any time.
+    /// Records that a peer process has opened a connection. The function ignores a peer that
+    /// suspects its own data folder of being a copy. Such a clone has the same identity key as the
+    /// original node. If the clone were registered as the key's owner, this node would reject the
+    /// original node when the original boots.
     pub(super) fn connected(&mut self, now: Instant, key: NodeKey, hello: &Hello) {
         if hello.doubtful {
             return;
@@ -171,8 +190,8 @@ impl Lives {
         self.living.insert(key, Living { process, connections, heard: now, rival: None });
     }
 
-    /// Records that a connection of a process has ended. A process without connections counts as
-    /// ended.
+    /// Records that a connection from a peer process has closed. When the last connection from a
+    /// process closes, this node assumes that the process has exited.
     pub(super) fn closed(&mut self, key: NodeKey, hello: &Hello) {
         let Some(living) = self.living.get_mut(&key).filter(|one| one.process.is(hello)) else {
             return;
@@ -183,14 +202,14 @@ impl Lives {
         }
     }
 
-    /// Records that a process has sent data.
+    /// Records that a peer process has sent data.
     pub(super) fn heard(&mut self, now: Instant, key: NodeKey, hello: &Hello) {
         if let Some(living) = self.living.get_mut(&key).filter(|one| one.process.is(hello)) {
             living.heard = now;
         }
     }
 
-    /// Records how many starts of a member the log contains.
+    /// Records a member's boot counter, as read from the Raft log.
     pub(super) fn started(&mut self, key: NodeKey, cluster: Id, raft_id: u64, boot: u64) {
         let past = self.members.entry((key, cluster, raft_id)).or_default();
         if boot > past.boot {
@@ -198,9 +217,9 @@ impl Lives {
         }
     }
 
-    /// Records the vote or the log entries that a member has confirmed.
+    /// Records the Raft term and log position that a member has confirmed in a response.
     ///
-    /// * `started`: the start time of the process that has confirmed this.
+    /// * `started`: the start time of the process that sent the response.
     pub(super) fn confirmed(
         &mut self,
         (key, cluster, raft_id): (NodeKey, Id, u64),
@@ -256,7 +275,9 @@ mod tests {
         let (first, second) = (hello(4, 100, (2, 9)), hello(7, 200, (2, 9)));
         assert_eq!(lives.judge(at(0), KEY, &first), Ok(()));
         lives.connected(at(0), KEY, &first);
-        // The first process may have just ended, so the refusal is not certain yet.
+        // The `first` process has been silent since the `second` process appeared. It might have
+        // exited, and `second` might be the restarted node. The `second` process must be rejected,
+        // but only as a suspected clone (`is_sure` is false).
         let Err(Objection::Twin { is_sure, .. }) = lives.judge(at(100), KEY, &second) else {
             panic!("the second process is accepted");
         };

@@ -1,17 +1,17 @@
 //! The links between the nodes of a cluster.
 //!
-//! * `noise`: the encrypted channel between two nodes, which carries the messages of
+//! * The `noise` module is the encrypted channel between two nodes, which carries the messages of
 //!   `message::peer`.
-//! * `link`: the side that connects to another node.
-//! * `door`: the side that accepts connections from other nodes.
-//! * `lives`: decides which processes of other nodes this node accepts.
-//! * `places`: updates the links when members change their addresses.
-//! * `probe`: decodes bytes in the same way as a node, for tests.
+//! * The `link` module opens outgoing connections to other nodes.
+//! * The `door` module accepts incoming connections from other nodes.
+//! * The module `lives` detects and rejects nodes whose storage was cloned or rolled back.
+//! * The `places` module updates the peer links when a member's address changes.
+//! * The `probe` module is a test helper that decodes bytes exactly as a node does.
 //!
-//! All modules in this folder share `Peers`. `Peers` knows this node's identity and the members,
-//! and decides which nodes can connect. There are two connections between any two nodes, one in
-//! each direction. A node sends its requests over the connection that it has opened. Answers go
-//! over the connection that the other node has opened.
+//! All modules in this folder share the `Peers` type. `Peers` holds this node's identity and the
+//! member list, and decides which nodes are allowed to connect. There are two connections between
+//! any two nodes, one in each direction. Each node sends its requests over its own outgoing
+//! connection. A response travels back over the same connection as its request.
 
 pub(crate) mod door;
 mod latest;
@@ -48,27 +48,28 @@ use crate::runtime::{AsyncRuntime, WatchReceiver, WatchRx, WatchSender, WatchTx,
 use crate::seldom::Seldom;
 use crate::world::World;
 
-/// If the list of failures is full, failures that have not happened for this time are deleted.
+/// The node remembers recent failures to avoid logging them repeatedly. If the table of recent
+/// failures is full, the node evicts the entries that have been idle for this long.
 const NOTE_LASTS: Duration = Duration::from_secs(30);
-/// How long this node waits for an answer when it connects to an address.
+/// Timeout for connecting to the node at a given address.
 const DIAL_MAX: Duration = Duration::from_secs(3);
-/// The refusal text for a node that has connected to itself.
+/// The error message used when a node dials an address and reaches itself.
 pub(crate) const SAME_NODE: &str = "this is the same node";
-/// The end of the refusal text for a member with an outdated storage. The refusal text begins with
-/// a description of the missing data.
+/// Ends the error message that rejects a member whose data folder was rolled back. The full error
+/// message begins with a description of the missing data.
 const OLDER_FOLDER: &str = "its data folder is older than what this cluster knows of it (a \
                             restored backup or disk snapshot?), so it may only return as a new \
                             member";
-/// Maximum number of members whose addresses a node remembers while it takes no part in Raft.
+/// Maximum number of member addresses that a node remembers while it is not taking part in Raft.
 const CALLERS_MAX: usize = 64;
-/// A node remembers up to this many failures, so that it does not log the same failure again
-/// immediately.
+/// The maximum number of distinct failures that a node tracks in order to suppress repeated log
+/// messages.
 const NOTES_MAX: usize = 64;
 
 struct Known<W: World> {
     contact: Contact,
     link: Link<W>,
-    /// Time of the member's last message over a connection that the member has opened.
+    /// The time at which the member last sent a message over its connection to this node.
     spoke: Option<Instant>,
 }
 
@@ -77,18 +78,21 @@ struct Standing<W: World> {
     members: BTreeMap<u64, Known<W>>,
     /// Raft ids of members that were removed.
     revoked: std::collections::BTreeSet<u64>,
-    /// The processes of the other nodes, and the last known content of their storages.
+    /// Tracks the running peer processes, and the data that each member is known to have stored.
     lives: Lives,
     /// The addresses of the members.
     book: Book,
-    /// Addresses of the members that have connected while this node took no part in Raft.
+    /// The address of each member that has tried to connect to this node. This map is filled only
+    /// while the node suspects that it has booted from an outdated data folder. During that time,
+    /// the node does not take part in Raft.
     callers: BTreeMap<NodeKey, String>,
-    /// The addresses of nodes that discovery has led to this node, and that are no members.
+    /// The addresses of non-member nodes that found this node through discovery.
     visitors: Heard,
-    /// Another member's report that this node has lost confirmed data, if there is one.
+    /// A peer's report that this node has lost Raft data, or `None` if there has been no such
+    /// report. Losing Raft data means forgetting a vote or an acknowledged log entry.
     forgotten: Option<String>,
-    /// For each logged failure: the time of its last log message, and how often the failure has
-    /// happened since then.
+    /// Rate limits for repeated log messages. Each entry records when a failure was last logged,
+    /// and how often it has occurred since then.
     notes: BTreeMap<String, Seldom>,
 }
 
@@ -97,33 +101,36 @@ struct Inner<W: World> {
     close: Mutex<WatchTx<W::Runtime, bool>>,
     world: W,
     identity: Identity,
-    /// The key of the cookie with which the node has started.
+    /// The pre-shared key for the handshake. This key was derived from the cluster cookie when the
+    /// node booted.
     cookie: CookieKey,
     standing: Mutex<Standing<W>>,
     /// Number of links that this node has opened so far.
     links: AtomicU64,
 }
 
-/// The state of the link to a member at one moment.
+/// A snapshot of the state of the link to one member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LineNow {
-    /// Number of the current connection. `None` if there is no connection, or if the other node has
-    /// sent nothing recently.
+    /// Identifies the link's current connection, using a counter that increases with each
+    /// reconnect. The value is `None` if the link is disconnected, or if the peer has sent nothing
+    /// recently.
     pub(crate) lively: Option<u64>,
-    /// Whether there is a connection, but the other node has sent nothing recently.
+    /// Whether the link is connected but the peer has sent nothing recently.
     pub(crate) silent: bool,
-    /// The other node says that this node was removed from the cluster.
+    /// Whether the peer reports that this node has been removed from the cluster.
     pub(crate) removed: bool,
-    /// Estimated time that a message needs to reach the other node.
+    /// The estimated one-way latency to the peer.
     pub(crate) transit: Duration,
-    /// The best reading of the other node's wall clock.
+    /// A reading of the peer's wall clock. Of the recent readings, the one with the shortest round
+    /// trip is used, because it is the most accurate.
     pub(crate) clock: Option<Reading>,
-    /// The last state that the other node has reported.
+    /// The status that the peer last reported.
     pub(crate) vitals: Vitals,
 }
 
-/// A temporary link to the node that answers at a certain address. The temporary link is closed
-/// when this value is dropped.
+/// A short-lived connection to the node at a given address. Dropping this value closes the
+/// connection.
 pub(crate) struct Dialled<W: World> {
     pub(crate) link: Link<W>,
     pub(crate) key: NodeKey,
@@ -147,7 +154,7 @@ impl<W: World> Clone for Peers<W> {
 }
 
 impl<W: World> Peers<W> {
-    /// Creates the peer links of a node that knows no member yet.
+    /// Creates the peer connection manager for a node that does not know any members yet.
     pub(crate) fn new(world: W, identity: Identity, cookie: CookieKey, hello: Hello) -> Self {
         let standing = Standing {
             hello,
@@ -183,15 +190,17 @@ impl<W: World> Peers<W> {
         self.0.identity.key()
     }
 
-    /// Returns the keys of the cookies that this node has now.
+    /// Returns this node's current handshake keys, which are derived from the cluster cookies.
     pub(crate) fn cookies(&self) -> CookieKeys {
         let first = || CookieKeys { current: self.0.cookie.clone(), other: None };
         self.0.world.cookie_keys().unwrap_or_else(first)
     }
 
-    /// Takes a step of a rotation that another member leads.
+    /// Performs one step of a cluster cookie rotation that another member is coordinating.
     pub(crate) async fn take_cookie_step(&self, caller: &Caller, step: Step) -> Answer {
-        // The old cookie alone must not be enough to learn the new one.
+        // Only members are allowed to request a change of the cluster cookie (the shared secret).
+        // Otherwise, anyone who knows the old cluster cookie could send this request and learn the
+        // new cookie.
         if self.member(caller.key).is_none() {
             return Answer::No(Denial::NotReady);
         }
@@ -204,30 +213,30 @@ impl<W: World> Peers<W> {
         Credentials { identity: &self.0.identity, cookie, other, seed: self.0.world.seed() }
     }
 
-    /// Returns the greeting that describes this node at present.
+    /// Returns the `Hello` message that currently describes this node to its peers.
     pub(crate) fn hello(&self) -> Hello {
         self.standing().hello.clone()
     }
 
-    /// Returns the number for a new link.
+    /// Allocates the id for a new link.
     fn number_link(&self) -> u64 {
         self.0.links.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Changes the greeting to say that this node is about to join another cluster. Returns false
-    /// if the greeting already announces a join.
+    /// Sets the `joining` flag in this node's `Hello` message, which tells peers that this node is
+    /// about to join another cluster. Returns false if the `joining` flag was already set.
     pub(crate) fn begin_joining(&self) -> bool {
         !std::mem::replace(&mut self.standing().hello.joining, true)
     }
 
-    /// Changes the greeting that describes this node. Only new connections use the changed
-    /// greeting.
+    /// Modifies the `Hello` message that describes this node to its peers. Peers only see the
+    /// change on new connections, because `Hello` is sent once per connection.
     pub(crate) fn introduce(&self, change: impl FnOnce(&mut Hello)) {
         change(&mut self.standing().hello);
     }
 
     /// Opens a link to each member in `contacts` except this node, and closes all other links. A
-    /// removed member learns of its removal when it connects again.
+    /// removed member learns of its removal when it reconnects.
     pub(crate) fn set_members(
         &self,
         contacts: &[Contact],
@@ -282,13 +291,14 @@ impl<W: World> Peers<W> {
         self.standing().members.get(&raft_id).map(|known| known.link.clone())
     }
 
-    /// Returns the number of the current connection to a member, if there is a connection.
+    /// Returns the sequence number of the current connection to a member, or `None` if the member
+    /// is not connected.
     pub(crate) fn connection(&self, raft_id: u64) -> Option<u64> {
         let link = self.link(raft_id)?;
         link.is_up().then(|| link.connection())
     }
 
-    /// Returns the members that have sent something recently.
+    /// Returns the members from which this node has received data recently.
     pub(crate) fn lively(&self) -> Vec<u64> {
         self.lines()
             .into_iter()
@@ -297,8 +307,8 @@ impl<W: World> Peers<W> {
             .collect()
     }
 
-    /// Records that data has arrived from the node `key`, over a connection that the other node has
-    /// opened.
+    /// Records that data has arrived on an incoming connection from the peer with the identity key
+    /// `key`.
     pub(crate) fn note_spoke(&self, Caller { key, hello }: &Caller) {
         let (now, key) = (self.now(), *key);
         let mut standing = self.standing();
@@ -309,7 +319,8 @@ impl<W: World> Peers<W> {
         }
     }
 
-    /// Returns when each member last sent something over a connection that it has opened.
+    /// Returns the time at which each member last sent data to this node over an incoming
+    /// connection.
     pub(crate) fn spoke(&self) -> BTreeMap<u64, Instant> {
         let standing = self.standing();
         let all = standing.members.iter();
@@ -333,15 +344,16 @@ impl<W: World> Peers<W> {
         links.iter().map(|(id, link)| (*id, now(link))).collect()
     }
 
-    /// Returns the time by which each other member's wall clock is ahead of this node's clock, in
-    /// microseconds. `None`: the member does not answer, or its version does not send its time.
+    /// Returns how far each other member's wall clock is ahead of this node's clock, in
+    /// microseconds. A member's offset is `None` if the member is not responding, or runs a version
+    /// that does not report its time.
     pub(crate) fn clocks(&self) -> BTreeMap<u64, Option<i64>> {
         let now = self.0.world.now();
         let ahead = |line: LineNow| line.lively.and(line.clock).map(|clock| clock.ahead(now));
         self.lines().into_iter().map(|(id, line)| (id, ahead(line))).collect()
     }
 
-    /// Closes all links, and ends all work that was started with [`Self::while_open`].
+    /// Closes all links, and cancels all work that was started with [`Self::while_open`].
     pub(crate) fn close(&self) {
         self.0.close.lock().unwrap_or_else(PoisonError::into_inner).send(true).ok();
         for known in core::mem::take(&mut self.standing().members).into_values() {
@@ -349,8 +361,8 @@ impl<W: World> Peers<W> {
         }
     }
 
-    /// Runs `work` until it ends or this node stops. When this function returns, all sockets of
-    /// `work` are closed.
+    /// Runs the future `work` until it completes or this node stops. When this function returns,
+    /// all sockets owned by `work` have been closed.
     pub(crate) async fn while_open(self, work: impl Future<Output = ()> + Send) {
         let mut closing = self.0.closing.clone();
         W::Runtime::select2(closing.wait_until(|closed| *closed), work).await;
@@ -358,9 +370,8 @@ impl<W: World> Peers<W> {
 
     /// Connects to the node at an address.
     ///
-    /// * `expected`: identity key of the node that must answer, or `None` if any node is allowed to
-    ///   answer.
-    /// * Errors: the reason why the node was not reached, as text.
+    /// * `expected`: the identity key that the remote node must have, or `None` to accept any node.
+    /// * Errors: a message that explains why the node could not be reached.
     pub(crate) async fn dial(
         &self,
         address: &str,
@@ -371,7 +382,7 @@ impl<W: World> Peers<W> {
 
     /// Connects to an address, like [`Self::dial`].
     ///
-    /// * `whom`: the node that must answer at the address.
+    /// * `whom`: specifies which node is expected at the address.
     pub(crate) async fn dial_to(&self, address: &str, whom: Whom) -> Result<Dialled<W>, String> {
         let link = Link::open(self.clone(), address.to_owned(), whom);
         let mut line = link.line();
@@ -387,9 +398,10 @@ impl<W: World> Peers<W> {
         Err(why)
     }
 
-    /// Whether this caller was removed from this node's cluster. A node on an old copy of its data
-    /// folder may greet with an earlier raft id. The node was not removed if it is still a member
-    /// under a newer raft id.
+    /// Returns whether the connecting peer has been removed from this node's cluster. An old copy
+    /// of a data folder might hold a former raft id of the node, which the cluster has since
+    /// revoked. If the cluster has since readmitted that node under a new raft id, the node is not
+    /// reported as removed.
     pub(crate) fn is_revoked(&self, key: NodeKey, hello: &Hello) -> bool {
         let standing = self.standing();
         let is_member = || standing.members.values().any(|known| known.contact.key == key);
@@ -413,7 +425,8 @@ impl<W: World> Peers<W> {
         known.map(|(id, _)| *id)
     }
 
-    /// Decides whether to accept a node that has connected, and returns the answer to its greeting.
+    /// Decides whether to accept a connecting node, and returns the response to that node's
+    /// `Hello`.
     pub(crate) fn judge(&self, key: NodeKey, hello: &Hello) -> Greeting {
         let standing = self.standing();
         let ours = standing.hello.clone();
@@ -444,16 +457,18 @@ impl<W: World> Peers<W> {
         Greeting::Welcome(Box::new(ours))
     }
 
-    /// Decides whether this node accepts the process that has sent `hello`. The module [`lives`]
-    /// explains the rules.
+    /// Decides whether this node accepts the peer process that sent `hello`. The [`lives`] module
+    /// explains why a peer can be rejected.
     ///
-    /// * Errors: the refusal of this process. This node also logs the refusal, because operators
-    ///   look at its log first.
+    /// * Errors: the peer is rejected. The `Err` value contains the rejection message, which the
+    ///   caller must send to the peer. This node also writes the rejection to its own log output,
+    ///   because operators look there first.
     pub(crate) fn note_start(&self, key: NodeKey, hello: &Hello) -> Result<(), Greeting> {
         let judged = self.standing().lives.judge(self.now(), key, hello);
         let (why, is_older) = match judged {
             Ok(()) => return Ok(()),
-            // The other process may have just ended, so the refusal is not logged yet.
+            // Do not log the rejection yet. The peer might simply have restarted, and this node
+            // might not have noticed yet that the old process has exited.
             Err(Objection::Twin { why, is_sure: false }) => return Err(Greeting::Refused(why)),
             Err(Objection::Twin { why, .. }) => (why, false),
             Err(Objection::Forgotten(why)) => (format!("{why}: {OLDER_FOLDER}"), true),
@@ -462,12 +477,13 @@ impl<W: World> Peers<W> {
         self.note(format!("{name} refused"), |count| {
             tracing::warn!(node = %name, reason = why, count, "peer turned away");
         });
-        // Only newer versions send their reach and understand the answer `Forgotten`.
+        // Older versions of Tern cannot decode `Greeting::Forgotten`. A peer that runs an older
+        // Tern version can be recognized by the missing `reach` field in its `Hello`.
         let is_told = is_older && hello.reach.is_some();
         Err(if is_told { Greeting::Forgotten(why) } else { Greeting::Refused(why) })
     }
 
-    /// Records that a connection from another node has opened or ended.
+    /// Records that an incoming connection from another node has opened or closed.
     pub(crate) fn note_visit(&self, Caller { key, hello }: &Caller, is_open: bool) {
         let (now, mut standing) = (self.now(), self.standing());
         if is_open {
@@ -477,13 +493,14 @@ impl<W: World> Peers<W> {
         }
     }
 
-    /// Returns whether another process is running with the caller's key.
+    /// Returns whether a second process is running with the same identity key as the connecting
+    /// peer.
     pub(crate) fn is_living_elsewhere(&self, Caller { key, hello }: &Caller) -> bool {
         let now = self.now();
         self.standing().lives.has_other(now, *key, hello)
     }
 
-    /// Records how many starts of each member the log contains.
+    /// Records each member's boot counter from the replicated state.
     pub(crate) fn know_starts(&self, state: &State) {
         let Some(cluster) = state.cluster().map(|cluster| cluster.id) else { return };
         let mut standing = self.standing();
@@ -492,7 +509,7 @@ impl<W: World> Peers<W> {
         }
     }
 
-    /// Records the vote or the log entries that a member has confirmed.
+    /// Records the Raft term and log position that a member has acknowledged.
     pub(crate) fn note_confirmed(&self, raft_id: u64, reach: Reach) {
         let mut standing = self.standing();
         let Some(known) = standing.members.get(&raft_id) else { return };
@@ -503,23 +520,28 @@ impl<W: World> Peers<W> {
         }
     }
 
-    /// Records another member's report that this node has lost confirmed data.
+    /// Records a peer's report that this node has lost Raft data, such as a vote or acknowledged
+    /// log entries.
     pub(crate) fn note_forgotten(&self, why: &str) {
         self.standing().forgotten.get_or_insert_with(|| why.to_owned());
     }
 
-    /// Returns another member's report that this node has lost confirmed data, if there is one.
+    /// Returns a peer's report that this node has lost Raft data, or `None` if no peer has reported
+    /// a loss.
     pub(crate) fn forgotten(&self) -> Option<String> {
         self.standing().forgotten.clone()
     }
 
-    /// Returns the addresses of the members that have connected while this node took no part in
-    /// Raft.
+    /// Returns the addresses of the members that have tried to reach this node. Addresses are
+    /// collected only while the node suspects that it has booted from an outdated data folder.
+    /// During that time, the node does not take part in Raft.
     pub(crate) fn callers(&self) -> BTreeMap<NodeKey, String> {
         self.standing().callers.clone()
     }
 
-    /// Logs that another running cluster was made from the data of this cluster.
+    /// Logs an error when another cluster turns out to be serving the same devices as this cluster.
+    /// This happens when a restore or a recovery has created a new cluster from this cluster's
+    /// data.
     fn note_child(&self, name: &str, address: &str) {
         self.note(format!("child {name}"), |_| {
             tracing::error!(
@@ -538,7 +560,7 @@ impl<W: World> Peers<W> {
         });
     }
 
-    /// Logs that this node has refused the connection of another node.
+    /// Logs that this node has rejected an incoming connection.
     pub(crate) fn note_stranger(&self, from: SocketAddr, why: &str) {
         self.note(format!("{} {why}", from.ip()), |count| {
             tracing::warn!(from = %from.ip(), reason = why, count, "peer turned away");

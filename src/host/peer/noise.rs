@@ -1,14 +1,17 @@
 //! The encrypted channel between two nodes, which begins with a handshake and then carries
 //! encrypted records.
 //!
-//! The protocol is `Noise_XXpsk0_25519_ChaChaPoly_BLAKE2s`. In the handshake, both nodes prove that
-//! they have the secret half of their identity key. The first message of the handshake depends on
-//! the cookie. A connecting node that does not know the cookie gets no answer at all.
+//! The protocol is `Noise_XXpsk0_25519_ChaChaPoly_BLAKE2s`. During the handshake, each node proves
+//! that it holds the private half of its identity key. The first handshake message is protected by
+//! a pre-shared key, which is derived from the cluster cookie (the cluster's shared secret). A
+//! client that does not know the cluster cookie receives no response at all.
 //!
-//! Each message is divided into records. A record has a length (two bytes, big-endian) and an
-//! encrypted part. The first byte of the encrypted part says whether the message continues in the
-//! next record. Records are numbered, so a repeated, missing or changed record ends the channel.
-//! Source: The Noise Protocol Framework, revision 34.
+//! Each message is split into one or more encrypted chunks, called records. A record consists of a
+//! two-byte big-endian length and an encrypted payload. The first byte of a record's payload is a
+//! flag that is set if more records of the same message follow. The authentication tag of each
+//! encrypted record depends on the record's sequence number. The receiver closes the channel if a
+//! record has been replayed, dropped or modified. Source: The Noise Protocol Framework,
+//! revision 34.
 
 use std::io;
 use std::sync::Arc;
@@ -26,25 +29,26 @@ use crate::cookie_key::CookieKey;
 use crate::net::{Reader, Writer};
 
 const PATTERN: &str = "Noise_XXpsk0_25519_ChaChaPoly_BLAKE2s";
-/// A constant text in every handshake, which distinguishes this protocol from all others.
+/// The Noise prologue, a fixed string that is mixed into every handshake to distinguish this
+/// protocol from all others.
 const PROLOGUE: &[u8] = b"tern peer link";
 /// Lengths in bytes of the three handshake messages, which contain ephemeral keys, encrypted
 /// identity keys and authentication tags.
 const HANDSHAKE_LENGTHS: [usize; 3] = [48, 96, 64];
 /// Maximum size of a record in bytes.
 const RECORD_MAX: usize = 65_535;
-/// Number of bytes that a record adds to its content: the authentication tag, and one byte that
-/// says whether the message continues.
+/// The number of bytes that each encrypted record adds to its data: a 16-byte authentication tag
+/// and a one-byte continuation flag.
 const RECORD_OVERHEAD: usize = 17;
-/// Maximum size of a message in bytes. Messages with log entries or pieces of snapshots are smaller
-/// than this limit.
+/// Maximum size of a message in bytes. Messages that carry log entries or snapshot chunks stay
+/// below this limit.
 pub(crate) const MESSAGE_MAX: usize = 12 << 20;
 
-/// The reason why a channel to another node could not be opened, or why it has ended.
+/// The reason why a channel to another node could not be opened, or why the channel was closed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoiseError {
-    /// The first handshake message cannot be decrypted, because the other end has a different
-    /// cookie or is not a node.
+    /// The first handshake message cannot be decrypted, because the remote side has a different
+    /// cluster cookie or is not a Tern node.
     #[error("secret mismatch: the other side does not know this cluster's cookie")]
     WrongCookie,
     /// The other node closed the connection after the first handshake message.
@@ -54,7 +58,7 @@ pub(crate) enum NoiseError {
          rotation needs `tern cluster cookie import`)"
     )]
     HungUp,
-    /// The other end violates the channel's protocol.
+    /// The remote side has violated the channel's protocol.
     #[error("not the protocol of peer links: {0}")]
     Malformed(&'static str),
     /// Reading from the network or writing to it failed.
@@ -62,7 +66,7 @@ pub(crate) enum NoiseError {
     Io(#[from] io::Error),
 }
 
-/// The identity of this node: an X25519 key pair that is created at the node's first start.
+/// This node's identity, an X25519 key pair that is generated when the node first boots.
 #[derive(Clone)]
 pub(crate) struct Identity {
     secret: Zeroizing<[u8; 32]>,
@@ -93,8 +97,8 @@ impl core::fmt::Debug for Identity {
     }
 }
 
-/// Gives the Noise library 32 random bytes that the node has drawn. The ciphers are those of the
-/// library.
+/// Supplies the Noise library, `snow`, with 32 random bytes that the node has generated. All
+/// cryptographic primitives use the default implementations in `snow`.
 struct Resolver([u8; 32]);
 
 struct Drawn {
@@ -156,7 +160,7 @@ impl Credentials<'_> {
     }
 }
 
-/// Reads exact numbers of bytes from a connection.
+/// A buffered reader that returns exactly the requested number of bytes from a connection.
 pub(crate) struct Intake<R> {
     reader: R,
     buffer: BytesMut,
@@ -180,8 +184,8 @@ impl<R: Reader> Intake<R> {
 
     /// Reads the next record, which begins with its length.
     async fn portion(&mut self) -> io::Result<BytesMut> {
-        // Take the length and the content out of the buffer together, so that a dropped future
-        // loses no bytes.
+        // Remove the length prefix and the payload from the buffer in one step, so that no bytes
+        // are lost if the future is dropped.
         while self.buffer.len() < 2 {
             if self.reader.read(&mut self.buffer, 16 * 1024).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -192,7 +196,7 @@ impl<R: Reader> Intake<R> {
         Ok(whole.split_off(2))
     }
 
-    /// Reads the next handshake message, and refuses a message of unexpected length.
+    /// Reads the next handshake message, and rejects it if it does not have the expected length.
     async fn handshake(&mut self, number: usize) -> Result<BytesMut, NoiseError> {
         let head = self.exactly(2).await?;
         let length = usize::from(u16::from_be_bytes([head[0], head[1]]));
@@ -203,17 +207,18 @@ impl<R: Reader> Intake<R> {
     }
 }
 
-/// An open channel, which encrypts what this node sends and decrypts what it receives.
+/// An open channel, which encrypts outgoing messages and decrypts incoming messages.
 pub(crate) struct Channel<R> {
     pub(crate) sealer: Sealer,
     pub(crate) opener: Opener<R>,
     /// Identity key of the node at the other end.
     pub(crate) peer: NodeKey,
-    /// The key of the cookie with which the channel was opened.
+    /// The pre-shared key that was used in this channel's handshake. The key is derived from a
+    /// cluster cookie.
     pub(crate) cookie: CookieKey,
 }
 
-/// Opens a channel to a node that accepts connections.
+/// Performs the initiator's side of the handshake, on an outgoing connection to another node.
 pub(crate) async fn initiate<R: Reader, W: Writer>(
     reader: R,
     writer: &mut W,
@@ -231,8 +236,8 @@ pub(crate) async fn initiate<R: Reader, W: Writer>(
     open(state, intake, &credentials.cookie)
 }
 
-/// Carries out the handshake with a node that has connected to this one. A connecting node that
-/// does not know the cookie gets no answer, not even one byte.
+/// Performs the responder's side of the handshake, on an incoming connection from another node. A
+/// client that does not know the cluster cookie receives no response at all, not even one byte.
 pub(crate) async fn respond<R: Reader, W: Writer>(
     reader: R,
     writer: &mut W,
@@ -303,7 +308,7 @@ pub(crate) struct Sealer {
 }
 
 impl Sealer {
-    /// Encrypts a message, and appends its records to `out`.
+    /// Splits a message into records, encrypts the records, and appends them to `out`.
     pub(crate) fn seal(&mut self, message: &[u8], out: &mut BytesMut) {
         let room = RECORD_MAX - RECORD_OVERHEAD;
         let mut plain = Vec::with_capacity(message.len().min(room) + 1);
@@ -341,8 +346,8 @@ pub(crate) struct Opener<R> {
 impl<R: Reader> Opener<R> {
     /// Reads and decrypts the next complete message. This function is cancel-safe.
     ///
-    /// * Errors: if the connection has ended, or if a record was changed on the way. After an
-    ///   error, the channel cannot be used any more.
+    /// * Errors: the connection was closed, or a record was modified in transit. After an error,
+    ///   the channel cannot be used any more.
     pub(crate) async fn next(&mut self) -> Result<Bytes, NoiseError> {
         loop {
             let record = self.intake.portion().await?;

@@ -1,8 +1,9 @@
-//! Updates the links when members change their addresses.
+//! Updates the peer links when members change their addresses.
 //!
-//! Every greeting and every message with addresses updates a [`Book`], which contains the latest
-//! addresses of each member. The links then use the addresses in the book. Nodes of other clusters
-//! are not added to the book.
+//! The node keeps an address book ([`Book`]) with the latest addresses of each member. The node
+//! fills the address book from the `Hello` messages and address lists that members send. To connect
+//! to a member, the node looks up the member's address in the address book. Nodes of other clusters
+//! are never added to the address book.
 
 use cluster::book::{PLACES_MAX, Place};
 use cluster::identity::NodeKey;
@@ -13,7 +14,7 @@ use crate::message::peer::Hello;
 use crate::world::World;
 
 impl<W: World> Standing<W> {
-    /// Updates the addresses of each link from the address book.
+    /// Updates every peer link to use the latest known addresses of its member.
     pub(super) fn redirect(&self) {
         for (raft_id, known) in &self.members {
             let listed = &known.contact.address;
@@ -28,26 +29,28 @@ impl<W: World> Standing<W> {
         }
     }
 
-    /// Returns whether the node that has sent `hello` belongs to this node's cluster.
+    /// Returns whether the sender of `hello` belongs to this node's cluster.
     fn is_fellow(&self, hello: &Hello) -> bool {
         hello.cluster.is_some() && hello.cluster == self.hello.cluster
     }
 }
 
 impl<W: World> Peers<W> {
-    /// Adds the address in another node's greeting to the address book, if that node is a member.
-    /// The address of a node on a copied data folder is ignored, because the original node can
-    /// start again.
+    /// If the sender of `hello` is a member, records the sender's address in the address book. The
+    /// address is ignored if the `Hello` says that the sender's data folder might be a copy. A
+    /// process that runs from a copied data folder might be at a different address than the real
+    /// member.
     ///
-    /// * `at`: the address at which this node has reached the member. `None` if the member has
-    ///   connected to this node.
+    /// * `at`: the address that this node used to connect to the member. The argument is `None` for
+    ///   an incoming connection.
     pub(super) fn meet(&self, key: NodeKey, hello: &Hello, at: Option<&str>) {
         let mut standing = self.standing();
         let is_sure = standing.is_fellow(hello) && !hello.doubtful;
         let Some(raft_id) = hello.raft_id.filter(|_| is_sure) else { return };
         let (boot, address) = (hello.boot, hello.address.clone());
         let mut changed = standing.book.enter(Place { raft_id, key, boot, address, found: None });
-        // A connected link needs no second address.
+        // If the link to this member is already connected, there is no need to record an
+        // alternative address for the member.
         let is_up = standing.members.get(&raft_id).is_some_and(|known| known.link.is_up());
         if let Some(at) = at.filter(|_| !is_up) {
             changed |= standing.book.find(raft_id, key, at);
@@ -57,8 +60,9 @@ impl<W: World> Peers<W> {
         }
     }
 
-    /// Records the address of a node that has found this one by discovery. Discovery may not list
-    /// that node here, and both sides must know each other.
+    /// Records the address of a peer that has found this node through discovery. Discovery can be
+    /// one-sided: a peer might find this node even though this node cannot find the peer. Recording
+    /// the peer's address lets this node contact the peer too.
     pub(super) fn note_visitor(&self, hello: &Hello) {
         let (now, mut standing) = (self.now(), self.standing());
         if hello.posture.is_some()
@@ -69,13 +73,14 @@ impl<W: World> Peers<W> {
         }
     }
 
-    /// Returns the addresses of the nodes that have found this one recently, and are no members.
+    /// Returns the addresses of the nodes outside this cluster that have recently discovered this
+    /// node and connected to it.
     pub(crate) fn visitors(&self) -> Vec<String> {
         let now = self.now();
         self.standing().visitors.addresses(now).iter().map(ToString::to_string).collect()
     }
 
-    /// Adds the addresses that another member has sent to the address book.
+    /// Updates the address book with a list of addresses received from another member.
     pub(crate) fn hear_places(&self, hello: &Hello, places: Vec<Place>) {
         let own = self.key();
         let mut standing = self.standing();
@@ -91,8 +96,8 @@ impl<W: World> Peers<W> {
         }
     }
 
-    /// Returns the edition of the address book, and the addresses of this node and of all known
-    /// members.
+    /// Returns the addresses of all known members, including this node. The first tuple field is a
+    /// counter that increases whenever the address book changes.
     pub(crate) fn places(&self) -> (u64, Vec<Place>) {
         let key = self.key();
         let standing = self.standing();

@@ -1,5 +1,5 @@
-//! Decodes bytes in the same way as a node decodes them from a peer, for tests with hostile input.
-//! Only tests use this module.
+//! Exposes the decoders that a node applies to peer traffic, so that tests can feed them hostile
+//! input. Only tests use this module.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,26 +15,27 @@ use crate::cookie_key::CookieKey;
 use crate::message::peer::{Answer, Ask, Frame, Greeting, Hello, Tell, decode, encode};
 use crate::net::{Reader, Writer};
 
-/// The type of the bytes that [`read`] must decode.
+/// Selects the message type that [`read`] decodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// A complete message with its kind and number.
+    /// A complete message, including its kind and request number.
     Frame,
-    /// The greeting of the caller.
+    /// The `Hello` message in which a connecting node introduces itself.
     Hello,
-    /// The answer to the caller's greeting.
+    /// The response to a connecting node's `Hello` message.
     Greeting,
-    /// A request. If the request is for Raft, the test also converts it into the types of openraft.
+    /// A request. If the request is a Raft RPC, it is also converted into openraft's types after
+    /// decoding.
     Ask,
-    /// An answer to a request.
+    /// A response to a request.
     Answer,
-    /// A message that needs no answer.
+    /// A one-way message.
     Tell,
 }
 
-/// Decodes bytes like a node, and encodes the result again.
+/// Decodes the bytes exactly as a node would, and then re-encodes the result.
 ///
-/// * Returns `None` if a node would refuse the bytes.
+/// * Returns `None` if a node would reject the bytes.
 pub fn read<R: AsyncRuntime>(part: Part, bytes: &[u8]) -> Option<Bytes> {
     match part {
         Part::Frame => Frame::decode(&Bytes::copy_from_slice(bytes)).map(|frame| frame.encode()),
@@ -55,7 +56,7 @@ pub fn read<R: AsyncRuntime>(part: Part, bytes: &[u8]) -> Option<Bytes> {
     }
 }
 
-/// Converts a request into the types of openraft, like a node that passes the request to Raft.
+/// Converts a request into openraft's types, as a node does before it passes the request to Raft.
 fn build<R: AsyncRuntime>(ask: Ask) {
     match ask {
         Ask::Append(form) => drop(form.build::<R>()),
@@ -77,10 +78,9 @@ fn build<R: AsyncRuntime>(ask: Ask) {
     }
 }
 
-/// Sends bytes to the listening side of a handshake, piece by piece, and then closes the
-/// connection.
+/// Feeds bytes in chunks to the responder's side of a handshake, and then closes the connection.
 ///
-/// * Returns the bytes of the answer, and whether the handshake was successful.
+/// * Returns the bytes that the responder sent back, and whether the handshake succeeded.
 pub fn knock(said: &[u8], piece: usize) -> (Vec<u8>, bool) {
     let pieces = said.chunks(piece.max(1)).map(<[u8]>::to_vec).collect();
     let heard = Arc::new(Mutex::new(Vec::new()));

@@ -14,10 +14,11 @@ use crate::message::raft::types::RaftEntry;
 /// Memory that a log entry needs in addition to its command, in bytes.
 const ENTRY_BYTES: usize = 96;
 
-/// The last log entries, without a gap.
+/// An in-memory cache of the most recent log entries. The cached entries have consecutive indexes.
 pub(crate) struct Cache {
     entries: VecDeque<RaftEntry>,
-    /// Index of the first entry in the cache, or of the next log entry if the cache is empty.
+    /// Index of the first cached entry. If the cache is empty, this is the index at which the next
+    /// entry will be appended.
     first: u64,
     bytes: usize,
     limit: usize,

@@ -1,8 +1,10 @@
-//! The interface of the replicated log: proposals, the state of the log, and its shutdown.
+//! The interface to the Raft log: submitting proposals, reading the log's status, and shutting the
+//! log down.
 //!
-//! A supervisor task watches openraft. When a full disk has stopped openraft, the supervisor waits
-//! for free space and starts openraft again. The process keeps running, and the state machine keeps
-//! its state. Any failure other than a full disk is permanent, and its text appears in [`Health`].
+//! A supervisor task watches openraft. When a full disk stops openraft, the supervisor task waits
+//! for free space and then restarts openraft. While openraft restarts, the process keeps running
+//! and the state machine keeps its state. Any failure other than a full disk is permanent, and
+//! [`Health`] reports the error message.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -32,8 +34,9 @@ use crate::message::raft::types::{Payload, Responder, TypeConfig};
 use crate::runtime::{OnceRx, WatchRx, WatchTx, once, watched};
 use crate::storage::{Batch, Op, StorageError};
 
-/// How often the supervisor checks whether the storage has stopped. The supervisor reacts only at
-/// the second check, because openraft itself should report the failure first.
+/// How often the task that supervises openraft checks for a fatal storage error. The supervising
+/// task handles a storage error only after seeing it in two consecutive checks. The delay gives
+/// openraft time to report the error first.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 type RaftOf<R, D, M> = Raft<TypeConfig<R>, StateMachine<R, D, M>>;
@@ -41,15 +44,16 @@ type Metrics<R> = RaftMetrics<TypeConfig<R>>;
 
 /// The replicated log of this node. All clones of this handle refer to the same log.
 ///
-/// When the last handle is dropped, the tasks of the log end without waiting for unfinished work.
-/// Call [`Consensus::shutdown`] to wait for unfinished work.
+/// When the last handle is dropped, the log's background tasks exit without waiting for unfinished
+/// work. Call [`Consensus::shutdown`] to wait for unfinished work.
 pub struct Consensus<R: AsyncRuntime, D: Disk, M: Machine> {
     pub(super) inner: Arc<Inner<R, D, M>>,
     end: Arc<End<R>>,
 }
 
-/// Stops the supervisor, on request or when the last handle is dropped. The lock allows several
-/// threads to share the sender, because the runtime's trait does not guarantee this.
+/// Signals the task that supervises openraft to exit. The signal is sent on shutdown, or when the
+/// last `Consensus` handle is dropped. Several threads need access to the channel's sender, which
+/// might not be `Sync` on every runtime. The sender is therefore wrapped in a mutex.
 struct End<R: AsyncRuntime>(Mutex<WatchTx<R, bool>>);
 
 impl<R: AsyncRuntime> End<R> {
@@ -72,7 +76,7 @@ pub(super) struct Inner<R: AsyncRuntime, D: Disk, M: Machine> {
     pub(super) shared: Arc<Shared<R>>,
     /// The snapshot that this node is receiving from the leader.
     incoming: Mutex<Option<Incoming>>,
-    /// The running openraft; `None` after the shutdown, and while the disk is full.
+    /// The running openraft instance; `None` after shutdown, and while the disk is full.
     raft: RwLock<Option<RaftOf<R, D, M>>>,
     /// Whether this node was the only voter when openraft last stopped.
     pub(super) was_alone: AtomicBool,
@@ -87,7 +91,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Clone for Consensus<R, D, M> {
     }
 }
 
-/// A proposal that is not decided yet: a future that resolves with the reply of the state machine.
+/// A future for a proposal in flight, which resolves to the state machine's reply.
 ///
 /// Dropping the future does not withdraw the proposal.
 pub struct Pending<R: AsyncRuntime> {
@@ -120,19 +124,21 @@ fn refusal<R: AsyncRuntime>(error: &ClientWriteError<TypeConfig<R>>) -> ProposeE
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     /// Starts the replicated log on a disk and restores the state machine. On an empty disk, this
-    /// function founds a cluster of one node. If this node is the only voter, it starts an election
-    /// immediately.
+    /// function founds a cluster of one node. If this node is the only voter, the node starts an
+    /// election immediately.
     ///
-    /// The function returns when the state machine is restored. [`Consensus::health`] shows when
-    /// there is a leader. If the disk is full, the function returns immediately with
-    /// [`Standing::Full`]. The log starts as soon as there is free space.
+    /// The function returns when the state machine is restored. To find out when a leader has been
+    /// elected, watch [`Consensus::health`]. If the disk is full, the function returns immediately,
+    /// and the status is set to [`Standing::Full`]. A background task then starts openraft as soon
+    /// as disk space becomes available.
     ///
-    /// Errors: if the disk cannot be read, or if the state machine refuses the snapshot.
+    /// Errors: if the disk cannot be read, or if the state machine rejects the snapshot.
     pub async fn start(disk: D, machine: M, settings: Settings) -> Result<Self, ConsensusError> {
         Self::start_among(Arc::new(Nobody), disk, machine, settings).await
     }
 
-    /// Starts the replicated log of a node in a larger cluster, like [`Consensus::start`].
+    /// Starts Raft on a member of a multi-node cluster. In all other respects, this function
+    /// behaves like [`Consensus::start`].
     pub(crate) async fn start_among(
         members: Arc<dyn Members>,
         disk: D,
@@ -179,12 +185,13 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         Ok(consensus)
     }
 
-    /// Submits a command to the replicated log. Returns when the command is queued, before the log
-    /// has decided it.
+    /// Submits a command to the replicated log. The function returns as soon as the command is
+    /// queued, and does not wait for the commit.
     ///
-    /// Commands of one task are appended in the order of the calls.
+    /// Commands submitted by the same task are appended to the log in the order of submission.
     ///
-    /// Errors: see [`ProposeError`]. After an error, nothing was written to the log.
+    /// Errors: see [`ProposeError`]. If this function returns an error, nothing was written to the
+    /// log.
     pub async fn submit(&self, command: Bytes) -> Result<Pending<R>, ProposeError> {
         if self.lacks_room() {
             return Err(ProposeError::Full);
@@ -192,8 +199,10 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         self.submit_despite_full_disks(command).await
     }
 
-    /// Submits a command like [`Consensus::submit`], even if too many disks are full. The command
-    /// uses disk space that the nodes keep in reserve.
+    /// Like [`Consensus::submit`], but accepts the command even while the cluster rejects writes
+    /// for lack of disk space. The cluster starts rejecting writes before the disks are completely
+    /// full. Some disk space therefore remains in reserve, and commands submitted through this
+    /// method can use it.
     pub(crate) async fn submit_despite_full_disks(
         &self,
         command: Bytes,
@@ -215,7 +224,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         self.submit(command).await?.await
     }
 
-    /// Returns the state of the replicated log, as a value that can be watched.
+    /// Returns a watch channel that reports the state of the replicated log.
     pub fn health(&self) -> WatchRx<R, Health> {
         self.inner.watch.clone()
     }
@@ -235,15 +244,16 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
     }
 
     /// Stops the replicated log. When this function returns, everything that the log has accepted
-    /// is on the disk. If a proposal is still undecided, its proposer might never learn the
-    /// outcome.
+    /// is on the disk. If a proposal is still in flight at shutdown, the proposer might never learn
+    /// the outcome.
     pub async fn shutdown(&self) {
         let raft = self.inner.take_raft();
         self.end.tell();
         if let Some(raft) = raft {
             raft.shutdown().await.ok();
         }
-        // The fsync of this empty batch also covers earlier batches without an fsync.
+        // Committing an empty batch forces an fsync, which also flushes earlier batches that were
+        // written without an fsync.
         self.inner.disk.commit(Batch::new()).await.ok();
         self.inner.stand(Standing::Stopped { text: "shut down".to_string() });
     }
@@ -261,7 +271,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
 
 type Flushed<R> = Box<dyn Fn() -> Option<FlushPoint<TypeConfig<R>>> + Send + Sync>;
 
-/// One run of openraft, from its start to its end.
+/// One openraft instance, from its startup until it stops or fails.
 struct Run<R: AsyncRuntime> {
     fault: Fault,
     metrics: <R::Watch as openraft_rt::Watch>::Receiver<Metrics<R>>,
@@ -286,7 +296,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         Some(raft)
     }
 
-    /// Changes the watched [`Health`]. The closure returns whether it has changed anything.
+    /// Updates the [`Health`] value that watchers see. The closure returns whether it has changed
+    /// anything.
     fn publish(&self, change: impl FnOnce(&mut Health) -> bool) {
         let health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
         health.send_if_modified(change);
@@ -308,10 +319,12 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         self.shared.close_unfinished();
         *self.incoming() = None;
         self.show_incoming(None);
-        // An empty batch is a barrier: its commit waits for all batches of earlier runs.
+        // The previous openraft instance might have left writes in flight, so wait for those writes
+        // to complete. Committing an empty batch acts as a barrier, because a commit waits for all
+        // earlier batches.
         self.disk.commit(Batch::new()).await?;
         let keep = self.shared.reload(&self.disk)?;
-        // Remove the pieces of a snapshot that was never finished.
+        // Remove the chunks of any incomplete snapshot.
         let sweep = Batch::new().with(Op::DropSnapshotsExcept { keep: keep.into_iter().collect() });
         self.disk.commit(sweep).await?;
         let fault = Fault::default();
@@ -337,8 +350,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         let raft: RaftOf<R, D, M> =
             Raft::new(id, config, network, log, state_machine).await.map_err(|e| refused(&e))?;
         if !raft.is_initialized().await.map_err(|e| refused(&e))? {
-            // A node that joins an existing cluster gets its members from the leader. Only founders
-            // start with a list of members. All founders have the same list.
+            // A node that joins an existing cluster receives the member list from the leader. Only
+            // the founding members of a new cluster initialise Raft with a member list. All
+            // founding nodes use the same member list.
             let founders = &self.settings.founders;
             let founders: BTreeMap<u64, ()> = founders.iter().map(|id| (*id, ())).collect();
             if founders.contains_key(&id) {
@@ -356,7 +370,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         Ok(Run { fault: Arc::clone(&fault), metrics, flushed, marks })
     }
 
-    /// Publishes how much of the leader's snapshot this node has received.
+    /// Updates `Health` with the progress of the snapshot that this node is receiving from the
+    /// leader.
     pub(super) fn show_incoming(&self, transfer: Option<Transfer>) {
         self.publish(|health| {
             let changed = health.receiving != transfer;
@@ -365,7 +380,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         });
     }
 
-    /// Publishes the state that openraft reports. Returns the text of the failure if openraft has
+    /// Copies openraft's latest metrics into `Health`. Returns the error message if openraft has
     /// failed.
     fn observe(&self, run: &mut Run<R>) -> Option<String> {
         let flushed = (run.flushed)();
@@ -401,7 +416,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
         }
     }
 
-    /// Waits until a full disk has free space, and starts openraft again.
+    /// Restarts openraft after the disk has run out of space. The function first waits until enough
+    /// space has been freed.
     ///
     /// * Errors: any failure other than a full disk.
     async fn revive(&self) -> Result<Run<R>, ConsensusError> {
@@ -422,17 +438,18 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
     }
 }
 
-/// The reason why one run of openraft has ended.
+/// The reason why an openraft instance has stopped.
 enum Ended {
     /// The log was shut down.
     Told,
     /// The disk is full.
     Full,
-    /// openraft has failed permanently, for the reason in this text.
+    /// openraft has failed permanently, with this error message.
     Failed(String),
 }
 
-/// Watches openraft until the log is shut down, and starts openraft again after the disk was full.
+/// Supervises openraft until shutdown. If the disk runs out of space, this task restarts openraft
+/// after space has been freed.
 async fn supervise<R: AsyncRuntime, D: Disk, M: Machine>(
     inner: Arc<Inner<R, D, M>>,
     mut run: Option<Run<R>>,
@@ -469,8 +486,8 @@ async fn supervise<R: AsyncRuntime, D: Disk, M: Machine>(
     }
 }
 
-/// Publishes the state that openraft reports, and limits the size of the log, until this run of
-/// openraft ends.
+/// Monitors an openraft instance until it stops. Meanwhile, this function keeps `Health` up to date
+/// and limits the size of the Raft log.
 async fn watch_over<R: AsyncRuntime, D: Disk, M: Machine>(
     inner: &Inner<R, D, M>,
     mut run: Run<R>,
@@ -497,8 +514,9 @@ async fn watch_over<R: AsyncRuntime, D: Disk, M: Machine>(
             Select3::Second(Ok(())) => {}
             Select3::Second(Err(_)) => return Ended::Failed("ended without a reason".to_string()),
             Select3::Third(()) => {
-                // openraft notices a failed write of the log immediately, but not every other disk
-                // failure. For example, openraft might overlook a failed write of a snapshot piece.
+                // openraft notices a failed log write immediately, but can miss other disk
+                // failures. For example, openraft might not notice that writing a snapshot chunk
+                // has failed.
                 let failure = inner.disk.database().stopped();
                 if let (true, Some(failure)) = (is_doubtful, failure) {
                     return Ended::Failed(failure.to_string());

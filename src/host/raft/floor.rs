@@ -1,7 +1,9 @@
-//! Prevents a node on a copied data folder from leading before it has caught up.
+//! Prevents a node from becoming leader while its Raft log might be missing entries that it once
+//! acknowledged.
 //!
-//! The node may have lost log entries that it has confirmed. Its outdated log may even name the
-//! node as the only voter. The node therefore becomes a candidate only after its log has reached
+//! A node can lose acknowledged log entries by booting from an old copy of its data folder. An
+//! outdated Raft log might even list this node as the only voter. The node therefore starts no
+//! election until its log has caught up to a required minimum position,
 //! [`Settings::floor`](super::Settings::floor).
 
 use openraft_rt::AsyncRuntime;
@@ -12,13 +14,13 @@ use crate::disk::Disk;
 use crate::reach::reach_of;
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Inner<R, D, M> {
-    /// Returns whether this node's log contains all entries that a leader needs.
+    /// Returns whether this node's Raft log is complete enough for the node to become leader.
     pub(super) fn may_lead(&self) -> bool {
         let floor = self.settings.floor;
         floor.is_none() || reach_of(self.disk.database()).is_ok_and(|reach| reach.last >= floor)
     }
 
-    /// Allows openraft to start elections as soon as the node may lead.
+    /// Enables elections in openraft as soon as this node is allowed to become leader.
     ///
     /// * `elects`: whether openraft is already allowed to start elections.
     pub(super) fn allow_election(&self, elects: &mut bool) {

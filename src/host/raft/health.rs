@@ -12,12 +12,12 @@ pub enum ConsensusError {
     /// openraft did not start.
     #[error("consensus: {text}")]
     Raft {
-        /// The error text of openraft.
+        /// The error message from openraft.
         text: String,
     },
 }
 
-/// The reason why a proposal has no reply.
+/// The reason why a proposal did not produce a reply from the state machine.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Another member is the leader, and nothing was written to the log.
@@ -41,29 +41,32 @@ pub enum ProposeError {
         /// Maximum size of a command in bytes.
         limit: usize,
     },
-    /// The replicated log has stopped, and nothing was written.
+    /// Raft has stopped on this node, so the proposal was not written to the log.
     #[error("stopped: {text}")]
     Stopped {
-        /// The reason why the log has stopped.
+        /// The reason why Raft has stopped on this node.
         text: String,
     },
-    /// The log has accepted the proposal, but the outcome is not known. The log might have decided
-    /// the proposal, or might decide it later. A command that can be proposed again must carry an
-    /// id, so that the state machine recognises the repetition.
+    /// The proposal was submitted to Raft, but this node cannot tell whether the proposal will take
+    /// effect. The proposal might already be committed, or might be committed later. If the caller
+    /// might retry a command, the command must carry an id, so that the state machine can detect
+    /// the duplicate.
     #[error("outcome unknown")]
     Unknown,
 }
 
-/// Describes whether the replicated log works.
+/// Whether Raft is running on this node, is paused because the disk is full, or has stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Standing {
-    /// The log works. A decision is possible only if [`Health::leader`] names a leader.
+    /// Raft is running on this node. Proposals can be committed only while [`Health::leader`] names
+    /// a leader.
     Running,
-    /// The disk is full. The log starts again by itself when there is free space.
+    /// Raft is paused because the disk is full. It restarts automatically when disk space becomes
+    /// available.
     Full,
-    /// The log has stopped permanently.
+    /// Raft has stopped permanently on this node.
     Stopped {
-        /// The reason why the log has stopped, as text for operators.
+        /// A message for operators that explains why Raft has stopped on this node.
         text: String,
     },
 }
@@ -72,7 +75,7 @@ pub enum Standing {
 /// intermediate states.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Health {
-    /// Whether the replicated log works.
+    /// Whether Raft is running on this node, is paused because the disk is full, or has stopped.
     pub standing: Standing,
     /// Raft id of this node.
     pub id: u64,

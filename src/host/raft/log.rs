@@ -1,8 +1,8 @@
 //! Stores openraft's log on this node's disk.
 //!
 //! `append` returns before the fsync is complete, and reports the completed fsync through a
-//! callback. Many appends share one fsync. This module refuses log entries in a wrong order,
-//! because release builds of openraft do not always notice it.
+//! callback. Many appends share one fsync. This module rejects log entries that are written out of
+//! order, because release builds of openraft do not always detect such writes.
 
 use std::cmp::Ordering as Cmp;
 use std::fmt::Debug;
@@ -25,18 +25,18 @@ use crate::message::raft::types::{LogId, RaftEntry, TypeConfig, VoteGiven};
 use crate::runtime::{Rx, Tx, queue};
 use crate::storage::{Batch, Meta, Op, StorageError};
 
-/// Maximum number of appends that can wait for their fsync. If this many appends are waiting, the
-/// next append is delayed until an fsync is complete.
+/// Maximum number of log appends that can be waiting for an fsync. When the limit is reached, the
+/// next append blocks until an fsync completes.
 const FLUSHES: usize = 1_024;
 
-/// Maximum number of bytes of log entries that are read for a follower in one step.
+/// Maximum size of the log entries that are read at a time for replication to a follower, in bytes.
 const READ_BYTES: usize = 1024 * 1024;
 
-/// The first failure of the storage during one run of openraft.
+/// The first storage error since openraft was last started.
 pub(crate) type Fault = Arc<OnceLock<StorageError>>;
 
-/// The error for log entries that are written in an order that Raft does not allow. The write is
-/// refused, and the replicated log stops.
+/// The error for a write that violates Raft's ordering rules. The write is rejected, and Raft stops
+/// on this node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum OrderError {
     #[error("vote went back from {from} to {to}")]
@@ -59,7 +59,7 @@ impl From<OrderError> for io::Error {
     }
 }
 
-/// The stored log for one run of openraft.
+/// The on-disk Raft log that openraft uses. A new `LogStore` is opened each time openraft starts.
 pub struct LogStore<R: AsyncRuntime, D: Disk> {
     reader: LogReader<D>,
     flushes: Tx<R, Flush<R, D>>,
@@ -74,7 +74,7 @@ struct Shared<D> {
     disk: D,
     state: Mutex<State>,
     fault: Fault,
-    /// Number of bytes that were appended since the last request for a snapshot.
+    /// Number of bytes appended to the log since a snapshot was last requested.
     growth: Arc<AtomicU64>,
 }
 
@@ -91,7 +91,7 @@ struct State {
 /// A batch that is being written to the disk.
 struct Flush<R: AsyncRuntime, D: Disk> {
     commit: D::Commit,
-    /// All log entries below this index are durable after the batch.
+    /// Completing the write makes all log entries with an index below `next` durable.
     next: u64,
     done: IOFlushed<TypeConfig<R>>,
 }
@@ -105,10 +105,10 @@ impl<D> Clone for LogReader<D> {
 impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
     /// Opens the stored log, and reads its last entry.
     ///
-    /// * `cache_bytes`: maximum memory for the last log entries, in bytes.
-    /// * `growth`: a counter to which the number of appended bytes is added.
-    /// * Errors: failures of the disk, or [`StorageError::Unreadable`] for an encoding of a newer
-    ///   version.
+    /// * `cache_bytes`: the memory limit for caching the latest log entries, in bytes.
+    /// * `growth`: a counter that the store increases by the size of each appended entry, in bytes.
+    /// * Errors: the disk cannot be read, or the data was written by a newer version of Tern
+    ///   ([`StorageError::Unreadable`]).
     pub(crate) fn open(
         disk: D,
         cache_bytes: usize,
@@ -138,16 +138,15 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
             }
         };
         let last = last.max(purged);
-        // The storage can contain the index of the last committed entry without the entry itself.
-        // Ignore an index whose entry is missing, because the leader sends the missing entries
-        // again.
+        // The stored commit index can point past the last log entry on disk. Ignore a commit index
+        // that lies beyond the end of the log; the leader will resend the missing entries.
         let committed = committed.filter(|committed| Some(*committed) <= last);
         let cache = Cache::new(last.map_or(0, |last| last.index() + 1), cache_bytes);
         let begin = bounds.map_or(cache.first(), |(first, _)| first);
         let state = Mutex::new(State { vote, committed, purged, last, begin, cache });
         let reader = LogReader { shared: Arc::new(Shared { disk, state, fault, growth }) };
         let (flushes, waiting) = queue::<R, _>(FLUSHES);
-        // This task ends by itself when the `LogStore` is dropped.
+        // This task exits when the `LogStore` is dropped.
         drop(R::spawn(settle::<R, D>(reader.clone(), waiting)));
         Ok(Self { reader, flushes })
     }
@@ -168,7 +167,8 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
         self.flushes.send(flush).await.map_err(|_| io::Error::other("log closed"))
     }
 
-    /// Adds entries to the cache, and creates the batch that stores them on the disk.
+    /// Adds log entries to the in-memory cache, and prepares a write batch that will store the
+    /// entries on disk.
     fn stage(
         &self,
         entries: impl IntoIterator<Item = RaftEntry>,
@@ -202,7 +202,7 @@ impl<R: AsyncRuntime, D: Disk> LogStore<R, D> {
     }
 }
 
-/// Waits for each batch in order, and reports its result to openraft.
+/// Waits for each batch to be written to disk, in order, and reports each result to openraft.
 async fn settle<R: AsyncRuntime, D: Disk>(reader: LogReader<D>, mut waiting: Rx<R, Flush<R, D>>) {
     while let Some(flush) = waiting.recv().await {
         let early = sabotage::planted(Bug::EventBeforeCommit);
@@ -230,7 +230,7 @@ impl<D> Shared<D> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Remembers the first failure of the storage.
+    /// Records a storage error, unless an earlier error is already recorded.
     fn fault(&self, error: StorageError) -> io::Error {
         self.fault.get_or_init(|| error.clone());
         error.into()
@@ -290,8 +290,7 @@ impl<R: AsyncRuntime, D: Disk> RaftLogStorage<TypeConfig<R>> for LogStore<R, D> 
         if let Some(committed) = committed {
             let value = encode_log_id(&committed);
             let batch = Batch::new().with(Op::PutMeta { key: Meta::Committed, value });
-            // The index of the last committed entry only makes the next start faster, so it needs
-            // no fsync.
+            // The stored commit index only speeds up the next boot, so writing it needs no fsync.
             drop(shared.disk.commit(batch.lazily()));
         }
         Ok(())
@@ -345,15 +344,15 @@ impl<R: AsyncRuntime, D: Disk> RaftLogStorage<TypeConfig<R>> for LogStore<R, D> 
             let purge = Op::PurgeLogThrough { index: log_id.index(), log_id: bytes };
             (Batch::new().with(purge), log_id.index() + 1)
         };
-        // openraft does not wait until the purge of the log is durable. Later batches cannot
-        // overtake the purge, because the disk writes batches in order.
+        // openraft does not wait until the purge of the log is durable. The disk commits writes in
+        // order, so the old entries are always deleted before any later write becomes durable.
         self.flush(batch, next, IOFlushed::noop()).await
     }
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Returns the existing log entries of a range. Stops after about `max_bytes`, but returns at
-    /// least one entry.
+    /// Returns the log entries that exist within an index range. Stops reading after about
+    /// `max_bytes` bytes, but returns at least one entry.
     fn read(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<RaftEntry>, io::Error> {
         let (range, cached_from, cached) = {
             let state = self.shared.state();
@@ -367,8 +366,8 @@ impl<D: Disk> LogReader<D> {
         if range.start < cached_from {
             let database = self.shared.disk.database();
             let found = database.log(range.start..cached_from, max_bytes);
-            // Record the failure, so that the supervisor can wait for free space if the disk is
-            // full.
+            // If the read fails, save the storage error. The task that supervises openraft uses the
+            // saved error to distinguish a full disk from a permanent failure.
             for (index, record) in found.map_err(|error| self.shared.fault(error))? {
                 let entry = decode_entry(index, &record).map_err(|e| e.at("log", index))?;
                 entries.push(entry);

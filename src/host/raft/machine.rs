@@ -1,9 +1,9 @@
-//! The interface between the replicated log and its state machine, and the channel to the loop that
-//! owns the state.
+//! The interface between Raft and its state machine. This module also provides the channel through
+//! which Raft calls the node's event loop.
 //!
-//! Each node has a single loop, which owns the replicated state. [`link`] creates a [`Machine`]
-//! that sends each request to this loop and waits for the answer. The loop receives the requests in
-//! order, one at a time.
+//! Each node has a single event loop, which owns the replicated state. [`link`] creates a
+//! [`Machine`] that forwards each call to the node's event loop and waits for the response. The
+//! event loop receives the calls in order, one at a time.
 
 use std::future::Future;
 
@@ -19,26 +19,27 @@ use crate::storage::{Batch, StorageError};
 pub struct Outcome {
     /// One reply for each log entry, in order. The reply is empty for an entry without a command.
     pub replies: Vec<Bytes>,
-    /// Changes of the event rows that must be stored on the disk. Changes of event rows need no
-    /// extra fsync, because a replay of the log creates them again. Changes of event rows are
-    /// durable before their log entries are purged.
+    /// The changes to the event log's rows that must be written to disk. Changes to the event log
+    /// do not need their own fsync, because the node can recreate them by replaying the Raft log. A
+    /// Raft log entry is not purged until its changes to the event log are durable.
     pub batch: Batch,
 }
 
-/// The reason why a state machine cannot continue. The replicated log stops with the text of this
-/// error.
+/// The reason why a state machine cannot continue. When this error occurs, Raft stops on this node
+/// and reports the error message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("state machine: {text}")]
 pub struct MachineError {
-    /// The reason, as a text for operators.
+    /// The error message for operators.
     pub text: String,
 }
 
-/// A view of the replicated state that later log entries do not change. The view is encoded piece
-/// by piece, while the node continues to change the state.
+/// An immutable view of the replicated state, which later log entries do not affect. A snapshot is
+/// encoded from this frozen state one chunk at a time, while the node continues to modify the live
+/// state.
 pub trait Chunks: Send + Sync + 'static {
-    /// Returns the next piece of the snapshot (at most a few hundred KiB), or `None` at the end.
-    /// Each call encodes one piece.
+    /// Returns the next chunk of the snapshot (at most a few hundred KiB), or `None` after the last
+    /// chunk. Each call encodes one chunk.
     fn next_chunk(&mut self) -> Option<Bytes>;
 }
 
@@ -48,42 +49,43 @@ impl Chunks for Box<dyn Chunks> {
     }
 }
 
-/// The pieces of a stored snapshot, which are read one by one.
+/// An iterator that reads the chunks of a stored snapshot one by one.
 pub type StoredChunks = Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>;
 
 /// A state machine that applies the entries of the log. A value of this type is a handle, and all
 /// clones share the same state.
 ///
-/// The log calls the methods of a [`Machine`] one at a time and in order. Each method returns only
+/// Raft calls the methods of a [`Machine`] one at a time and in order. Each method returns only
 /// after its effect is complete.
 pub trait Machine: Clone + Send + Sync + 'static {
-    /// The type of an unchanging view of the state.
+    /// An immutable view of the replicated state, from which a snapshot is encoded.
     type Snapshot: Chunks;
 
     /// Applies log entries in order.
     ///
-    /// Errors: if this version does not understand an entry ("upgrade this node"), or if the node's
-    /// loop has ended.
+    /// Errors: if this version of Tern does not understand an entry ("upgrade this node"), or if
+    /// the node's event loop has exited.
     fn apply(
         &self,
         entries: Vec<Entry>,
     ) -> impl Future<Output = Result<Outcome, MachineError>> + Send;
 
-    /// Creates an unchanging view of the state after the last applied entry. This function is
-    /// cheap, because the state is encoded later.
+    /// Creates an immutable view of the replicated state as of the last applied log entry. This
+    /// call is cheap, because the state is not encoded until the snapshot's chunks are read.
     fn snapshot(&self) -> impl Future<Output = Result<Self::Snapshot, MachineError>> + Send;
 
-    /// Replaces the state with the state in a stored snapshot.
+    /// Replaces the replicated state with the contents of a stored snapshot.
     ///
-    /// Errors: if this version cannot read a piece of the snapshot.
+    /// Errors: if this version of Tern cannot read a chunk of the snapshot.
     fn restore(
         &self,
         chunks: StoredChunks,
     ) -> impl Future<Output = Result<(), MachineError>> + Send;
 }
 
-/// A request to the loop that owns the state. The loop must answer each request before it handles
-/// the next one.
+/// A request that the Raft task sends to the node's event loop, which owns the replicated state.
+/// The event loop must process the requests one at a time, responding to each request before taking
+/// the next.
 pub enum Call<R: AsyncRuntime> {
     /// A request to apply log entries: see [`Machine::apply`].
     Apply {
@@ -92,14 +94,14 @@ pub enum Call<R: AsyncRuntime> {
         /// Channel for the result.
         answer: OnceTx<R, Result<Outcome, MachineError>>,
     },
-    /// A request for an unchanging view of the state: see [`Machine::snapshot`].
+    /// A request for an immutable view of the replicated state: see [`Machine::snapshot`].
     Snapshot {
-        /// Channel for the view of the state.
+        /// Channel for the result.
         answer: OnceTx<R, Result<Box<dyn Chunks>, MachineError>>,
     },
-    /// A request to replace the state: see [`Machine::restore`].
+    /// A request to restore the replicated state from a snapshot: see [`Machine::restore`].
     Restore {
-        /// The pieces of the snapshot, in order.
+        /// The chunks of the snapshot, in order.
         chunks: StoredChunks,
         /// Channel for the result.
         answer: OnceTx<R, Result<(), MachineError>>,
@@ -116,13 +118,14 @@ impl<R: AsyncRuntime> core::fmt::Debug for Call<R> {
     }
 }
 
-/// Sends an answer through its channel. If the receiver no longer waits for the answer, the answer
-/// is dropped without an error.
+/// Sends a response on a one-shot channel. If the receiver has stopped waiting, the response is
+/// silently discarded.
 pub fn answer<R: AsyncRuntime, T: Send>(to: OnceTx<R, T>, value: T) {
     to.send(value).ok();
 }
 
-/// A [`Machine`] whose state is owned by a loop at the other end of a channel.
+/// A [`Machine`] that forwards each call through a channel to the event loop that owns the
+/// replicated state.
 pub struct Link<R: AsyncRuntime> {
     calls: Tx<R, Call<R>>,
 }
@@ -133,13 +136,14 @@ impl<R: AsyncRuntime> Clone for Link<R> {
     }
 }
 
-/// Connects the replicated log to the loop that owns the state. Returns a [`Machine`] for the log,
-/// and the receiver of the requests that the loop must answer.
+/// Connects Raft to the event loop that owns the replicated state. Returns the two ends of a
+/// channel: a proxy [`Machine`] to give to Raft, and a receiver to give to the event loop.
 ///
-/// When the loop drops this receiver, the replicated log stops.
+/// When the event loop drops the returned receiver, Raft stops on this node.
 pub fn link<R: AsyncRuntime>() -> (Link<R>, Rx<R, Call<R>>) {
-    // The second place in the queue is for a request that an earlier run of openraft has left
-    // behind.
+    // Each openraft instance sends one request at a time. When openraft restarts, a request from
+    // before the restart might still be in this queue. The queue therefore holds two requests: one
+    // from the old openraft instance and one from the new instance.
     let (calls, requests) = queue::<R, _>(2);
     (Link { calls }, requests)
 }

@@ -1,5 +1,5 @@
-//! Checks that the log positions of openraft never decrease. In release builds, openraft itself
-//! does not notice that a position has decreased.
+//! Checks that the term and the log indexes that openraft reports never decrease. In release
+//! builds, openraft does not itself check that its log indexes never decrease.
 
 use openraft::RaftMetrics;
 use openraft::raft::FlushPoint;
@@ -7,7 +7,8 @@ use openraft_rt::AsyncRuntime;
 
 use crate::message::raft::types::{LogId, TypeConfig};
 
-/// Values that openraft reports and that must never decrease: log positions and the term.
+/// Tracks four openraft metrics that must never decrease. The four metrics are the term, the last
+/// entry flushed to disk, the last entry applied, and the last entry included in a snapshot.
 pub(super) struct Marks<R: AsyncRuntime> {
     flushed: Watermark<FlushPoint<TypeConfig<R>>>,
     applied: Watermark<LogId>,
@@ -25,10 +26,11 @@ impl<R: AsyncRuntime> Marks<R> {
         }
     }
 
-    /// Checks that no newly reported position is lower than the earlier one, and stores the new
-    /// positions.
+    /// Checks that the term and the log indexes reported by openraft have not decreased, and stores
+    /// the new values.
     ///
-    /// * Errors: a text for operators if any position has decreased.
+    /// * Errors: the term or a log index has decreased since the previous call. The error is a
+    ///   message for operators.
     pub(super) fn rise(
         &mut self,
         metrics: &RaftMetrics<TypeConfig<R>>,
@@ -41,7 +43,7 @@ impl<R: AsyncRuntime> Marks<R> {
     }
 }
 
-/// The highest position that openraft has reported so far.
+/// A high-water mark for one openraft metric, such as the term.
 #[derive(Clone, Debug)]
 struct Watermark<T> {
     what: &'static str,
@@ -53,10 +55,10 @@ impl<T: PartialOrd + core::fmt::Display> Watermark<T> {
         Self { what, highest: None }
     }
 
-    /// Checks that a newly reported position is not lower than the earlier one, and stores the new
-    /// position.
+    /// Checks that a newly reported value is not lower than the highest value so far, and stores
+    /// the new value.
     ///
-    /// * Errors: a text for operators, if the new position is lower than the stored one.
+    /// * Errors: returns a message for operators if the metric has decreased.
     fn rise(&mut self, now: Option<T>) -> Result<(), String> {
         let went_back = match (&self.highest, &now) {
             (Some(highest), Some(now)) => now < highest,

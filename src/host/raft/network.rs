@@ -1,8 +1,8 @@
 //! Sends openraft's requests to the other members over the peer links.
 //!
-//! Each kind of request has its own time limit. An append gets more time than openraft itself would
-//! allow, so that a slow disk does not make a member look dead. A heartbeat gets openraft's own
-//! time limit.
+//! Each kind of request has its own timeout. If an AppendEntries request carries log entries, this
+//! module extends the timeout that openraft passes in. The longer timeout keeps a member with a
+//! slow disk from appearing dead. Heartbeats keep openraft's original timeout.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -36,40 +36,40 @@ use crate::peer::link::AskError;
 use crate::runtime::{AsyncRuntime, Select2};
 use crate::world::World;
 
-/// Time limit for another member to append log entries. The other member answers an append when the
-/// entries are on its disk.
+/// Timeout for an AppendEntries request that contains log entries. A follower responds to
+/// AppendEntries only after it has written the entries to disk.
 const APPEND_MAX: Duration = Duration::from_secs(3);
-/// Time limit for another member to answer a request for its vote.
+/// Timeout for a vote request to another member.
 const VOTE_MAX: Duration = Duration::from_secs(2);
-/// Time limit for another member to store one piece of a snapshot.
+/// How long the sender of a snapshot waits for the receiver to store one chunk.
 const PIECE_MAX: Duration = Duration::from_secs(10);
-/// How many times a piece of a snapshot is sent again if there is no answer, and the pause between
-/// two attempts.
+/// How many times a snapshot chunk is resent if the member does not respond. The sender waits for
+/// `PIECE_PAUSE` before each resend.
 const PIECE_TRIES: u32 = 10;
 const PIECE_PAUSE: Duration = Duration::from_millis(300);
-/// Time limit for the other member to install a snapshot after it has received all pieces.
+/// Timeout for a follower to install a snapshot after it has received all chunks.
 const INSTALL_MAX: Duration = Duration::from_secs(120);
 
-/// A future that resolves with the answer to a request.
+/// A future that resolves to the response to a request.
 pub(crate) type Asking<'a> = Pin<Box<dyn Future<Output = Result<Answer, AskError>> + Send + 'a>>;
 
 /// Sends requests to the members of a cluster.
 pub(crate) trait Members: Send + Sync + 'static {
-    /// Sends a request to a member, and waits at most `patience` for the answer.
+    /// Sends a request to a member and waits for the response, with `patience` as the timeout.
     fn ask(&self, target: u64, ask: Ask, patience: Duration) -> Asking<'_>;
 
-    /// Returns the other members that have answered recently, each with its last reported state.
+    /// Returns the other members that have responded recently, each with its last reported state.
     fn alive(&self) -> BTreeMap<u64, Vitals> {
         BTreeMap::new()
     }
 
-    /// Returns the time by which each other member's wall clock is ahead of this node's clock, in
-    /// microseconds. `None`: the time is unknown.
+    /// Returns how far each other member's wall clock is ahead of this node's clock, in
+    /// microseconds. The value is `None` if a member's clock offset is unknown.
     fn clocks(&self) -> BTreeMap<u64, Option<i64>> {
         BTreeMap::new()
     }
 
-    /// Records the vote or the log entries that a member has confirmed.
+    /// Records that a member has granted a vote or acknowledged log entries.
     fn confirmed(&self, target: u64, reach: Reach) {
         let _ = (target, reach);
     }
@@ -97,7 +97,8 @@ impl<W: World> Members for Peers<W> {
     }
 }
 
-/// Replaces the peer links in a cluster of one node, which has no other member to ask.
+/// The `Members` implementation for a single-node cluster. Every request fails, because there are
+/// no other members.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Nobody;
 
@@ -157,12 +158,11 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
     }
 }
 
-/// Returns the error for a refusal, or for an answer that does not fit the request.
+/// Converts a rejection, or a response of an unexpected type, into an RPC error for openraft.
 fn strange<R: AsyncRuntime>(answer: &Answer) -> RPCError<TypeConfig<R>> {
     let text = format!("the peer answers {answer:?}");
     match answer {
-        // Report the member as unreachable, so that openraft waits for a while before it asks the
-        // member again.
+        // Report the member as unreachable, so that openraft backs off before it retries.
         Answer::No(Denial::DiskFull | Denial::NotReady) => {
             RPCError::Unreachable(Unreachable::from_string(text))
         }
@@ -228,7 +228,8 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
         }
     }
 
-    // openraft's default implementation would count every pre-vote as granted.
+    // `pre_vote` is overridden because openraft's default implementation treats every pre-vote as
+    // granted.
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig<R>>,
@@ -269,9 +270,9 @@ impl<R: AsyncRuntime, D: Disk> RaftNetworkV2<TypeConfig<R>> for PeerClient<R, D>
 }
 
 impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
-    /// Sends a snapshot to the member, piece by piece. Each piece is sent only after the previous
-    /// piece was answered. Unanswered pieces are repeated, so that the transfer need not start from
-    /// the beginning.
+    /// Sends a snapshot to the member, one chunk at a time. Each snapshot chunk is sent only after
+    /// the member has acknowledged the previous chunk. A snapshot chunk that gets no response is
+    /// resent, so that the transfer does not have to start over.
     async fn send_snapshot(
         &self,
         vote: VoteGiven,
@@ -281,7 +282,7 @@ impl<R: AsyncRuntime, D: Disk> PeerClient<R, D> {
         let stored = snapshot.snapshot;
         let opening = SnapshotOpening::of(Ballot::of(&vote), &snapshot.meta, stored.chunks);
         let begun = self.step(Ask::SnapshotBegin(opening), PIECE_MAX).await?;
-        // The member refuses the snapshot, because it knows a newer leader.
+        // The member has rejected the snapshot, because it knows of a newer leader.
         if let Answer::Standing(ballot) = &begun {
             return Ok(SnapshotResponse::new(ballot.build()));
         }

@@ -1,5 +1,5 @@
-//! Serves the other members: answers Raft's requests, receives snapshots, answers ReadIndex
-//! requests, and changes the members.
+//! Handles requests from other members: Raft RPCs, snapshot transfers and ReadIndex requests. This
+//! module also changes the Raft group's membership.
 
 use std::cmp::Ordering as Order;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,12 +22,13 @@ use crate::message::peer::{Answer, Ask, Denial};
 use crate::message::raft::{AppendAnswer, Ballot, SnapshotOpening, VoteAnswer};
 use crate::storage::{Batch, Op, StorageError};
 
-/// Longest time that a read waits until this node has applied all committed log entries.
+/// Maximum time that a read waits for this node to apply all committed log entries.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
-/// The reason why a node on a copied data folder refuses to vote for a candidate.
+/// The error message for refusing a vote because the candidate's log is too short. Only a node that
+/// booted from a copied data folder sends this message.
 const SHORTER_LOG: &str = "the candidate's log lacks entries that this node may have \
                            confirmed before its data folder was copied";
-/// Maximum size of one piece of a snapshot, in bytes.
+/// Maximum size of one snapshot chunk, in bytes.
 const PIECE_BYTES_MAX: usize = 4 << 20;
 
 /// A snapshot that this node is receiving from the leader.
@@ -39,20 +40,19 @@ pub(super) struct Incoming {
     bytes: u64,
 }
 
-/// The members of the Raft group: the voters, the learners, and how many log entries each member
-/// lacks.
+/// The membership of the Raft group: the voters, the learners, and each member's replication lag.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Composition {
-    /// Raft ids of the voters. During a change of the voters, the set contains both the old and the
-    /// new voters.
+    /// Raft ids of the voters. While the voters are being changed, this set contains both the old
+    /// and the new voters.
     pub(crate) voters: BTreeSet<u64>,
     pub(crate) learners: BTreeSet<u64>,
-    /// Whether a change of the members is under way.
+    /// Whether a membership change is in progress.
     pub(crate) changing: bool,
-    /// The new voters, while the committed configuration of Raft is a joint one.
+    /// The new set of voters, if Raft's committed configuration is a joint configuration.
     pub(crate) half_way_to: Option<BTreeSet<u64>>,
-    /// Number of log entries that each other member lacks. Only the leader knows how many entries a
-    /// member lacks.
+    /// The replication lag of each other member, in log entries. Only the leader knows the
+    /// replication lag of the members.
     pub(crate) lag: BTreeMap<u64, u64>,
     /// The members to which this node is sending a snapshot, each with the progress of the
     /// transfer.
@@ -60,7 +60,8 @@ pub(crate) struct Composition {
 }
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
-    /// Answers a request of Raft. Returns `None` if the request does not concern Raft.
+    /// Handles a Raft request from another member. Returns `None` if the request is not a Raft
+    /// request.
     pub(crate) async fn answer(&self, ask: Ask) -> Option<Answer> {
         let not_ready = Answer::No(Denial::NotReady);
         let Some(raft) = self.inner.raft() else { return Some(not_ready) };
@@ -110,8 +111,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         })
     }
 
-    /// Begins to receive a snapshot. A node receives only one snapshot at a time: the snapshot of
-    /// the newest leader. If this node has stored a newer vote, the answer contains that vote.
+    /// Starts receiving a snapshot. A node receives only one snapshot at a time, and prefers the
+    /// snapshot from the newest leader. If this node has stored a newer Raft vote than the
+    /// sender's, it rejects the snapshot and responds with the newer vote.
     fn begin_snapshot(&self, opening: SnapshotOpening) -> Answer {
         let Some(raft) = self.inner.raft() else { return Answer::No(Denial::NotReady) };
         let known = raft.metrics().borrow_watched().vote;
@@ -131,15 +133,16 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         let (generation, pin) = self.inner.shared.begin();
         let pieces = opening.pieces;
         tracing::info!(pieces, "a snapshot is coming from the leader");
-        // The pieces of an unfinished snapshot are removed when the next snapshot becomes current.
+        // The chunks of an abandoned snapshot are removed when a later snapshot becomes the current
+        // snapshot.
         *slot = Some(Incoming { opening, generation, pin: Arc::new(pin), next: 0, bytes: 0 });
         drop(slot);
         self.inner.show_incoming(Some(Transfer { done: 0, pieces }));
         Answer::Transfer(generation)
     }
 
-    /// Stores the next piece of a snapshot. The sender repeats a piece if it got no answer, so the
-    /// same piece can arrive twice.
+    /// Stores the next chunk of an incoming snapshot. The sender resends a chunk if it gets no
+    /// response, so the same chunk can arrive twice.
     async fn take_piece(&self, transfer: u64, piece: u32, bytes: Bytes) -> Answer {
         let size = bytes.len() as u64;
         let (commit, pieces) = {
@@ -158,7 +161,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         match commit.await {
             Ok(()) => {
                 let mut slot = self.inner.incoming();
-                // Count a repeated piece only once, and count a piece only when it is durable.
+                // Count a snapshot chunk as received only after it is durable, and do not count a
+                // resent chunk twice.
                 if let Some(incoming) = slot.as_mut().filter(|one| one.generation == transfer)
                     && incoming.next == piece
                 {
@@ -197,8 +201,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             bytes: incoming.bytes,
             pin: Some(incoming.pin),
         };
-        // A snapshot with a missing or damaged piece must not become the current snapshot, because
-        // the next start would fail.
+        // A snapshot with a missing or corrupt chunk must not become the current snapshot, because
+        // the node's next boot would fail.
         if let Some(error) = stored.read().find_map(Result::err) {
             return Answer::No(Denial::Because(error.to_string()));
         }
@@ -210,9 +214,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         }
     }
 
-    /// Returns a log index. A node that has applied the log up to this index knows everything that
-    /// was committed before this call. This function asks a quorum whether this node is still the
-    /// leader.
+    /// Returns the log index for a consistent read (Raft's ReadIndex). Every entry that was
+    /// committed before this call has an index at or below the returned index. This function
+    /// confirms with a quorum that this node is still the leader.
     pub(crate) async fn read_index(&self) -> Result<u64, Denial> {
         let raft = self.inner.raft().ok_or(Denial::NotReady)?;
         match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
@@ -232,15 +236,15 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         R::timeout(CATCH_UP_MAX, reached).await.is_ok_and(|waited| waited.is_ok())
     }
 
-    /// Returns the members of the Raft group, as this node knows them.
+    /// Returns this node's view of the Raft group's membership.
     pub(crate) fn composition(&self) -> Composition {
         let Some(raft) = self.inner.raft() else { return Composition::default() };
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
         let last = metrics.last_log_index.unwrap_or(0);
-        // Leave out a member that has not answered this leader yet, because the number of its
-        // missing entries is unknown.
+        // Skip a member that has not yet responded to the current leader, because its replication
+        // lag is unknown.
         let lag = metrics.replication.iter().flatten().filter_map(|(id, matching)| {
             let at = matching.as_ref()?.index();
             Some((*id, last.saturating_sub(at)))
@@ -259,8 +263,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         }
     }
 
-    /// Whether this node is the only voter. While openraft is stopped, the function returns the
-    /// last known answer.
+    /// Returns whether this node is the only voter. If openraft is not running, the result is based
+    /// on the last known set of voters.
     pub(crate) fn is_alone(&self) -> bool {
         match self.inner.raft() {
             Some(raft) => raft.voter_ids().eq([self.status().id]),
@@ -268,14 +272,14 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         }
     }
 
-    /// Adds a learner: a member that receives the log without a vote.
+    /// Adds a learner: a member that replicates the log but does not vote.
     pub(crate) async fn add_learner(&self, id: u64) -> Result<(), String> {
         let raft = self.inner.raft().ok_or("consensus does not run")?;
         raft.add_learner(id, (), false).await.map(drop).map_err(|error| error.to_string())
     }
 
-    /// Changes the voters in one step. `add` is a learner that gets a vote, and `remove` is a voter
-    /// that loses its vote.
+    /// Changes the set of voters in a single membership change. The argument `add` names a learner
+    /// to promote to voter, and the argument `remove` names a voter to demote.
     pub(crate) async fn change_voters(
         &self,
         add: Option<u64>,
@@ -289,7 +293,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         raft.change_membership(change, true).await.map(drop).map_err(|error| error.to_string())
     }
 
-    /// Completes a change of the voters that an earlier leader has left unfinished.
+    /// Completes a membership change that an earlier leader left unfinished.
     pub(crate) async fn finish_change(&self, voters: BTreeSet<u64>) -> Result<(), String> {
         let raft = self.inner.raft().ok_or("consensus does not run")?;
         let change = ChangeMembers::ReplaceAllVoters(voters);
@@ -310,8 +314,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         }
     }
 
-    /// Asks the other voters whether they would elect this node, and starts an election if a
-    /// majority would.
+    /// Holds a pre-vote among the other voters, and starts an election if a majority would vote for
+    /// this node.
     pub(crate) async fn ask_for_votes(&self) {
         if let Some(raft) = self.inner.raft().filter(|_| self.inner.may_lead()) {
             raft.trigger().elect(true).await.ok();

@@ -1,6 +1,7 @@
-//! The settings of the replicated log, chosen for a local network with slow disks.
+//! Raft settings. The values are tuned for a local network and slow disks.
 //!
-//! Sources of these values: openraft's configuration reference, and measurements in simulation.
+//! Sources for the values in this module: openraft's configuration reference, and measurements in
+//! the simulator.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,34 +10,41 @@ use std::time::Duration;
 use openraft::{Config, SnapshotPolicy};
 use sabotage::Bug;
 
-/// Settings of the replicated log that can differ between nodes and tests. [`Settings::default`]
-/// contains the settings for production.
+/// The configurable Raft settings. In production, only the node-specific settings vary. Tests also
+/// override the tuning values. [`Settings::default`] contains the settings for production.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// Raft id of this node. No other node ever gets the same raft id.
+    /// Raft id of this node. A Raft id is never reused for another node.
     pub raft_id: u64,
-    /// Raft ids of the first voters of a new log, the same for all founders. The set is empty for a
-    /// node that was admitted to an existing cluster.
+    /// Raft ids of the initial voters of a new cluster. All founding nodes must be configured with
+    /// the same initial voters. A node that joins an existing cluster leaves `founders` empty.
     pub founders: BTreeSet<u64>,
-    /// A snapshot is made after this number of new log entries.
+    /// Number of new log entries that triggers a snapshot.
     pub snapshot_entries: u64,
-    /// A snapshot is made when the new log entries have this size in bytes, even if they are few.
+    /// Total size of new log entries, in bytes, that triggers a snapshot regardless of the number
+    /// of entries.
     pub snapshot_bytes: u64,
-    /// Size of one piece of a snapshot in bytes, at most [`store::PIECE_BYTES`].
+    /// Size of one snapshot chunk in bytes, at most [`store::PIECE_BYTES`].
     pub piece_bytes: usize,
-    /// Number of log entries that stay in the log although a snapshot includes them. With these
-    /// entries, a follower that is slightly behind needs no snapshot.
+    /// Number of log entries to retain even though a snapshot already covers them. A follower that
+    /// lags only slightly can then be sent the missing entries instead of a whole snapshot.
     pub keep_entries: u64,
-    /// Maximum memory for the last log entries, in bytes. Entries that are not durable yet stay in
-    /// memory even above this limit.
+    /// Memory limit for caching the latest log entries, in bytes. Entries that are not yet durable
+    /// stay in memory even if the cache exceeds its limit.
     pub cache_bytes: usize,
     /// How often the node checks whether a full disk has free space again.
     pub full_retry: Duration,
-    /// Term and index of the last log entry that this node may have confirmed and then lost. This
-    /// node votes for no candidate whose log ends earlier. The same limit applies to the node's own
-    /// candidacy.
+    /// The minimum log position (term and index) that this node requires of a candidate before
+    /// voting for it. The value is set only if this node might have lost log entries, for example
+    /// by booting from an old copy of its data folder. The required log position covers every entry
+    /// that this node acknowledged before it lost data. A candidate with an older log might lack a
+    /// committed entry, so this node does not vote for it. This node does not run for election
+    /// until its own log has caught up to the required position.
     pub floor: Option<(u64, u64)>,
-    /// Whether this node only votes. It leads only until another voter has all entries.
+    /// Whether this node is a witness: a member that votes in Raft but serves no gateways or
+    /// clients. A witness takes part in elections like any other voter, so it can become the
+    /// leader. A witness does not stay leader: it hands over the leadership as soon as another
+    /// voter has all log entries.
     pub witness: bool,
 }
 
@@ -57,11 +65,12 @@ impl Default for Settings {
     }
 }
 
-/// The node refuses proposals of clients when fewer bytes than this are free on the disk. The
-/// remaining disk space is for votes, snapshots and purges of the log.
+/// The node rejects client proposals when the free disk space falls below this number of bytes. The
+/// remaining disk space is reserved for votes, snapshots and log purges.
 pub const LOW_SPACE_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Time after a leader's last message during which no voter elects another leader.
+/// The leader lease: after a voter hears from the leader, the voter refuses to elect another leader
+/// for this long.
 pub(crate) const LEASE: Duration = Duration::from_millis(LEASE_MS);
 const LEASE_MS: u64 = 800;
 
@@ -80,22 +89,26 @@ impl Settings {
             // 300 ms for the election timeout.
             heartbeat_interval: 100,
             election_timeout_min: 400,
-            // openraft also uses the longest election timeout as the lease. During the lease after
-            // a leader's last message, voters elect no other leader.
+            // openraft also uses the maximum election timeout as the duration of the leader lease.
+            // After each message from the leader, a voter refuses to elect another leader until the
+            // lease has expired.
             election_timeout_max: LEASE_MS,
-            // A leader that receives nothing from the other nodes must stop its heartbeats, so that
-            // another node can be elected. `quorum_loss_probe_interval` must be at least the lease
-            // plus the longest election timeout.
+            // A leader that hears nothing from the other nodes must stop sending heartbeats, so
+            // that another node can be elected. `quorum_loss_probe_interval` must be at least the
+            // leader lease plus the maximum election timeout.
             quorum_loss_probe_interval: Some(2_000),
             enable_pre_vote: Some(true),
-            // Elections are enabled when the log reaches the floor.
+            // A node that might have lost log entries boots with elections disabled. The node
+            // enables elections when its log has caught up to the position in `Settings::floor`.
             enable_elect: self.floor.is_none(),
-            // `enable_leader_restore` is off, because a leader can lose log entries in a crash
-            // before their fsync. If a leader lost log entries and stayed in its term, it would
-            // give the ids of the lost entries to new ones.
+            // A leader that restarts must win a new election before it leads again. A crash might
+            // have destroyed log entries that the leader had created but not yet fsynced. If a
+            // leader lost log entries and resumed leading in the same term, it would reuse the lost
+            // entries' ids for new entries.
             enable_leader_restore: Some(sabotage::planted(Bug::LeaderRestore)),
-            // If a member has fewer log entries than it has confirmed earlier, its disk has lost
-            // data. A leader must never continue with a member whose log has become shorter.
+            // If a member has fewer log entries than it acknowledged earlier, the member's disk has
+            // lost data. The leader must report this data loss as an error, rather than silently
+            // resend the missing entries.
             allow_log_reversion: Some(false),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
             max_in_snapshot_log_to_keep: self.keep_entries,

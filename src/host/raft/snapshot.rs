@@ -1,8 +1,9 @@
-//! Stores snapshots of the replicated state as pieces.
+//! Stores each snapshot of the replicated state on disk as a sequence of chunks.
 //!
-//! A new snapshot is written beside the old one, under a new generation number. After the last
-//! piece, one batch makes the new snapshot current and removes all others. After a crash, the next
-//! start removes the pieces of an unfinished snapshot.
+//! A new snapshot is written alongside the old snapshot, under a new generation number. After the
+//! last chunk has been written, one atomic write makes the new snapshot current and deletes the
+//! snapshots that are no longer in use. If the node crashes while writing a snapshot, the leftover
+//! chunks are deleted at the next boot.
 
 use std::sync::Arc;
 
@@ -12,24 +13,24 @@ use crate::storage::StorageError;
 use super::machine::StoredChunks;
 use super::transfer::Pin;
 
-/// A snapshot that is stored on a disk. The disk belongs to this node, or to the node that sends
-/// the snapshot to this one.
+/// A snapshot that is stored on a disk. The snapshot is usually on this node's own disk. To install
+/// a snapshot from another node's disk, this node first copies the snapshot to its own disk.
 #[derive(Debug, Clone)]
 pub struct StoredSnapshot<D> {
     /// The disk on which the snapshot is stored.
     pub disk: D,
     /// Generation number of the snapshot.
     pub generation: u64,
-    /// Number of pieces of the snapshot.
+    /// Number of chunks in the snapshot.
     pub chunks: u32,
-    /// Total size of all pieces of the snapshot in bytes.
+    /// Total size of the snapshot's chunks in bytes.
     pub bytes: u64,
-    /// Keeps the pieces of the snapshot on the disk as long as this value exists.
+    /// Prevents the snapshot's chunks from being deleted while this value exists.
     pub(crate) pin: Option<Arc<Pin>>,
 }
 
 impl<D: Disk> StoredSnapshot<D> {
-    /// Reads the pieces of the snapshot one by one, in order.
+    /// Reads the snapshot's chunks one by one, in order.
     pub fn read(&self) -> StoredChunks {
         let Self { disk, generation, chunks, pin, .. } = self.clone();
         Box::new((0..chunks).map(move |chunk| {

@@ -1,10 +1,10 @@
-//! The state machine of openraft, which passes log entries to the [`Machine`] and stores the
-//! results.
+//! Implements openraft's state machine trait by passing log entries to the [`Machine`] and storing
+//! the results.
 //!
-//! The replicated state is in memory. The last snapshot of the state and all later log entries are
-//! on the disk. Event rows are stored without an extra fsync, because a replay of the log creates
-//! them again. The next fsync makes the event rows durable, at the latest before their log entries
-//! are purged.
+//! The replicated state is held in memory. The disk holds the latest snapshot, plus all log entries
+//! that follow the snapshot. The rows of the event log are written without an extra fsync, because
+//! replaying the Raft log recreates them. The next fsync makes the event log rows durable. That
+//! fsync always happens before the corresponding Raft log entries are purged.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,20 +28,24 @@ use crate::message::raft::codec::{SnapshotRecord, decode_snapshot, encode_snapsh
 use crate::message::raft::types::{LogId, Members, Payload, RaftEntry, SnapshotMeta, TypeConfig};
 use crate::storage::{Batch, Meta, Op, StorageError};
 
-/// Maximum delay of a new snapshot while another snapshot is being sent.
+/// A node postpones new snapshots while it is sending a snapshot to a follower, but for no longer
+/// than this.
 const DEFER_MAX: Duration = Duration::from_secs(600);
 
-/// The data that stays in memory when openraft restarts inside the process.
+/// State machine data that outlives an in-process restart of openraft.
 pub(crate) struct Shared<R: AsyncRuntime> {
     applied: R::Mutex<Applied>,
     current: Mutex<Option<SnapshotRecord>>,
     generation: AtomicU64,
-    /// Unfinished snapshots up to this generation are out of date and never become current.
+    /// Snapshots with an id (`generation`) up to this value were begun before openraft last
+    /// restarted. A snapshot that was still unfinished at the restart must never become the current
+    /// snapshot.
     closed: AtomicU64,
-    /// Keeps the pieces of snapshots on the disk while these snapshots are built, received,
+    /// Protects a snapshot's chunks from deletion while the snapshot is being built, received,
     /// installed or sent.
     pub(crate) pins: Pins,
-    /// Time at which new snapshots began to wait because another snapshot is being sent.
+    /// The time at which this node began to postpone its next snapshot. A node postpones new
+    /// snapshots while it is sending a snapshot to a follower.
     deferred: Mutex<Option<R::Instant>>,
     /// Number of bytes that were appended to the log since the last snapshot.
     pub(crate) growth: Arc<AtomicU64>,
@@ -53,13 +57,16 @@ pub(crate) struct Shared<R: AsyncRuntime> {
 struct Applied {
     last: Option<LogId>,
     members: Members,
-    /// Number of the run of openraft that is allowed to apply log entries. Tasks of an earlier run
-    /// of openraft can still be active, but they must not apply log entries.
+    /// The number of the current openraft instance. The number increases each time openraft is
+    /// restarted. Only the current openraft instance is allowed to apply log entries. After
+    /// openraft restarts, tasks of the previous instance might still be running, but those tasks
+    /// must not apply log entries.
     run: u64,
 }
 
 impl<R: AsyncRuntime> Shared<R> {
-    /// Creates the shared data, and reads from the disk which snapshot is current.
+    /// Initialises the state machine's bookkeeping, and loads the current snapshot's metadata from
+    /// the disk.
     pub(crate) fn load(disk: &impl Disk) -> Result<Self, StorageError> {
         let current = current_on(disk)?;
         let generation = current.as_ref().map_or(0, |snapshot| snapshot.generation);
@@ -77,8 +84,8 @@ impl<R: AsyncRuntime> Shared<R> {
         })
     }
 
-    /// Records that openraft has started again, and forbids its earlier instances to apply log
-    /// entries. Returns how often openraft has started.
+    /// Records that openraft has restarted, and prevents earlier openraft instances from applying
+    /// log entries. Returns the number that identifies the new openraft instance.
     pub(crate) async fn take_over(&self) -> u64 {
         let mut applied = self.applied.lock().await;
         applied.run += 1;
@@ -94,15 +101,17 @@ impl<R: AsyncRuntime> Shared<R> {
         next.index() != last.index() + 1
     }
 
-    /// Makes sure that unfinished snapshots never become current. Call this between two runs of
-    /// openraft, before the pieces of the unfinished snapshots are removed.
+    /// Abandons all unfinished snapshots, so that none of them can ever become the current
+    /// snapshot. Call this function before restarting openraft, and before deleting unfinished
+    /// snapshots from the disk.
     pub(crate) fn close_unfinished(&self) {
         let _published = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         self.closed.store(self.generation.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
-    /// Reads from the disk which snapshot is current, and returns its generation number. If the
-    /// disk has refused a write, the generation numbers on the disk and in memory can differ.
+    /// Reloads the current snapshot's metadata from the disk, and returns the snapshot's id
+    /// (generation number). Reloading is necessary because, after a failed write, the disk and the
+    /// memory can disagree about which snapshot is current.
     pub(crate) fn reload(&self, disk: &impl Disk) -> Result<Option<u64>, StorageError> {
         let found = current_on(disk)?;
         let generation = found.as_ref().map(|snapshot| snapshot.generation);
@@ -114,8 +123,8 @@ impl<R: AsyncRuntime> Shared<R> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Starts a new snapshot generation, whose pieces stay on the disk until the returned [`Pin`]
-    /// is dropped.
+    /// Allocates the id (generation number) for a new snapshot. The snapshot's chunks stay on disk
+    /// until the returned [`Pin`] is dropped.
     pub(crate) fn begin(&self) -> (u64, Pin) {
         let generation = self.generation.fetch_add(1, Ordering::Relaxed) + 1;
         (generation, self.pins.hold(generation))
@@ -125,8 +134,9 @@ impl<R: AsyncRuntime> Shared<R> {
         core::iter::once(current).chain(self.pins.generations()).collect()
     }
 
-    /// Whether a new snapshot must wait because another snapshot is being sent. A new snapshot
-    /// would purge log entries that the receiver of an older snapshot still needs.
+    /// Returns whether building a new snapshot must be postponed because an older snapshot is being
+    /// sent to a follower. Taking a snapshot purges old log entries. After installing the snapshot
+    /// that is in transit, the follower needs the subsequent log entries to catch up.
     fn defers(&self) -> bool {
         let mut deferred = self.deferred.lock().unwrap_or_else(PoisonError::into_inner);
         if !self.pins.is_sending() {
@@ -137,7 +147,7 @@ impl<R: AsyncRuntime> Shared<R> {
     }
 }
 
-/// Reads the description of the current snapshot from the disk.
+/// Reads the current snapshot's metadata from the disk.
 fn current_on(disk: &impl Disk) -> Result<Option<SnapshotRecord>, StorageError> {
     let found = disk.database().meta(Meta::Snapshot)?;
     found
@@ -145,7 +155,8 @@ fn current_on(disk: &impl Disk) -> Result<Option<SnapshotRecord>, StorageError> 
         .transpose()
 }
 
-/// The state machine for one run of openraft.
+/// The state machine that openraft drives. A new `StateMachine` is created each time openraft
+/// starts.
 pub struct StateMachine<R: AsyncRuntime, D, M> {
     pub(crate) shared: Arc<Shared<R>>,
     pub(crate) machine: M,
@@ -182,8 +193,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
             responders.push(responder);
         }
         let outcome = self.machine.apply(entries).await.map_err(io::Error::other)?;
-        // No `await` is allowed after this point. The state and the record of the last applied
-        // entry must change together.
+        // No `await` is allowed after this point. The state machine has already applied the
+        // entries. If this task were cancelled at an `await`, `applied.last` would be left out of
+        // date.
         if outcome.replies.len() != responders.len() {
             let text = format!("{} replies to {}", outcome.replies.len(), responders.len());
             return Err(io::Error::other(MachineError { text }));
@@ -194,8 +206,9 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
         }
         drop(applied);
         if !outcome.batch.is_empty() {
-            // Do not wait until the event rows are written. If this write fails, the next append to
-            // the log also fails, because the disk writes all batches in order.
+            // Submit the changes to the event log, but do not wait for the write to complete. A
+            // failure will not go unnoticed: the error also makes the next append to the Raft log
+            // fail.
             drop(self.disk.commit(outcome.batch.lazily()));
         }
         for (reply, responder) in outcome.replies.into_iter().zip(responders) {
@@ -206,11 +219,13 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
         Ok(())
     }
 
-    /// Stores a snapshot if the log on the disk lacks entries that the state machine has applied.
+    /// Writes a snapshot if the state machine is ahead of the Raft log on disk. A full disk can
+    /// cause this situation.
     ///
-    /// A full disk may have refused entries that the other members have committed. The state
-    /// machine can therefore be ahead of the log on this disk. With the new snapshot, openraft
-    /// purges the log up to the last applied entry, so that the log has no gap.
+    /// A node with a full disk cannot store new log entries, but the other members can commit those
+    /// entries. The node can then apply the committed entries from memory. The new snapshot covers
+    /// the entries that are missing on disk. With the snapshot in place, openraft can drop the
+    /// incomplete log and continue after the last applied entry, without leaving a gap.
     pub(crate) async fn cover_gap(&mut self, log_end: Option<LogId>) -> Result<(), io::Error> {
         let applied = self.shared.applied.lock().await.last;
         if applied > log_end {
@@ -219,8 +234,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
         Ok(())
     }
 
-    /// Makes a stored snapshot the current one, and removes all other snapshots that are not in
-    /// use.
+    /// Makes a stored snapshot the current snapshot, and deletes all other snapshots that are not
+    /// in use.
     async fn publish(&self, record: SnapshotRecord) -> Result<(), io::Error> {
         let value = encode_snapshot(&record);
         let keep = self.shared.kept(record.generation);
@@ -228,8 +243,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
             .with(Op::PutMeta { key: Meta::Snapshot, value })
             .with(Op::DropSnapshotsExcept { keep });
         let commit = {
-            // Hold the lock during the write, so that snapshots become current in the same order on
-            // the disk and in memory.
+            // Hold the lock while submitting the write. The lock ensures that concurrent calls
+            // update the disk and the in-memory record in the same order.
             let mut current = self.shared.current.lock().unwrap_or_else(PoisonError::into_inner);
             let newer = current
                 .as_ref()
@@ -246,7 +261,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
         self.settle(commit.await)
     }
 
-    /// Records a failed write, so that the log on the same disk stops.
+    /// Stores any error from a snapshot write in the `fault` field, where the Raft log store also
+    /// sees it. The Raft log store then rejects further writes.
     fn settle(&self, outcome: Result<(), StorageError>) -> Result<(), io::Error> {
         outcome.map_err(|error| {
             self.fault.get_or_init(|| error.clone());
@@ -254,7 +270,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
         })
     }
 
-    /// Stores the pieces of a snapshot under a new generation number.
+    /// Writes a snapshot's chunks to disk under a new snapshot id (generation number).
     async fn store(
         &self,
         mut next: impl FnMut() -> Option<Result<bytes::Bytes, StorageError>> + Send,
@@ -264,7 +280,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> StateMachine<R, D, M> {
         while let Some(piece) = next() {
             let bytes = self.settle_read(piece)?;
             size += bytes.len() as u64;
-            // Write one piece at a time, so that batches of the log can be written in between.
+            // Write one snapshot chunk at a time, so that appends to the Raft log can reach the
+            // disk between chunks.
             let put = Op::PutSnapshotChunk { generation, chunk: chunks, bytes };
             self.settle(self.disk.commit(Batch::new().with(put)).await)?;
             chunks += 1;
@@ -329,8 +346,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
         &mut self,
         force: bool,
     ) -> Option<SnapshotBuilder<R, D, M>> {
-        // Do not make a snapshot until there is enough free space for it, because a full disk would
-        // stop the replicated log.
+        // Do not build a snapshot until there is enough free space for it, because a full disk
+        // would stop the Raft log.
         let needed = LOW_SPACE_BYTES + self.shared.current().map_or(0, |current| current.bytes);
         if !force && self.disk.free_bytes().is_some_and(|free| free < needed) {
             return None;
@@ -344,8 +361,8 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> RaftStateMachine<TypeConfig<R>>
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<R, D, M> {
         let applied = self.shared.applied.lock().await;
-        // Create the view of the state while the lock is held, so that the view belongs to the last
-        // applied entry.
+        // Capture the state while holding the lock, so that the snapshot's contents match the last
+        // applied log entry.
         let view = self.machine.snapshot().await;
         let meta =
             SnapshotMeta { last_log_id: applied.last, last_membership: applied.members.clone() };

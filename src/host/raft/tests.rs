@@ -1,5 +1,5 @@
-//! Tests the replicated log with one voter, on a disk in memory that can fail. The tests include
-//! openraft's own test suite for storages.
+//! Tests the Raft log with a single voter, on an in-memory disk with fault injection. The tests
+//! include openraft's own test suite for storage implementations.
 
 use std::future::{Ready, ready};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,7 +28,7 @@ type C = TypeConfig<TokioRuntime>;
 type Log = LogStore<TokioRuntime, InlineDisk>;
 type Tapes = Consensus<TokioRuntime, InlineDisk, Tape>;
 
-/// A disk that commits each batch immediately, in the task of the caller.
+/// A test disk that commits each batch immediately, in the caller's task.
 #[derive(Clone)]
 struct InlineDisk {
     database: Arc<Database>,
@@ -58,8 +58,9 @@ impl Disk for InlineDisk {
     }
 }
 
-/// A state machine that remembers every command, stores it as an event row, and answers with the
-/// number of the command.
+/// A state machine for tests. The state machine keeps a list of all applied commands. For each
+/// command, the state machine also writes a numbered row to the event log and replies with that
+/// number.
 #[derive(Clone, Default)]
 struct Tape(Arc<Mutex<Vec<Bytes>>>);
 
@@ -197,8 +198,8 @@ fn ten_thousand_commands_outlive_power_cuts() {
             assert_eq!(tape.commands(), expected, "round {round}");
             propose(&consensus, round * 2_000..(round + 1) * 2_000).await;
             torn.cut();
-            // Dropping the log simulates the end of the process. The next iteration simulates a new
-            // process, which starts with the data on the disk.
+            // Dropping the `Consensus` handle simulates a process crash. The next loop iteration
+            // simulates a restart, which must recover the state from the disk.
             drop(consensus);
             tokio::time::sleep(Duration::from_millis(50)).await;
             torn.reboot(&mut dice);
@@ -231,8 +232,8 @@ fn what_was_answered_before_a_power_cut_in_mid_flight_is_there_after_it() {
                     Ok(reply) => pending.push((command, reply)),
                     Err(_) => break,
                 }
-                // Sometimes wait after a command, so that the disk writes some commands alone and
-                // others together.
+                // Yield at random points, so that some commands are written individually and others
+                // are written in batches.
                 if dice.below(3) == 0 {
                     tokio::task::yield_now().await;
                 }
@@ -257,7 +258,8 @@ fn a_sole_voter_leads_without_waiting_for_an_election() {
     run(async {
         let torn = TornDisk::default();
         let mut best = Duration::MAX;
-        // Other tests can slow the computer down, so only the shortest of five times counts.
+        // Measure five times and use the shortest duration, because other tests can slow the
+        // machine down.
         for _ in 0..5 {
             let disk = InlineDisk::open(&torn);
             let begin = Instant::now();
@@ -292,7 +294,8 @@ fn snapshots_shorten_the_log_and_a_start_reads_them() {
         let (consensus, tape, disk) = start(&torn, small).await;
         propose(&consensus, 1_050..1_051).await;
         assert_eq!(tape.commands(), (0..1_051).map(command).collect::<Vec<_>>());
-        // The event rows of purged log entries were made durable before the purge.
+        // Events must survive the power cut. This includes events that can no longer be recreated,
+        // because their Raft log entries have been purged.
         let rows = disk.database().event_rows(0, usize::MAX).unwrap();
         assert!(rows.iter().map(|(sequence, _)| *sequence).eq(1..=rows.len() as u64));
         assert!(rows.len() >= 1_050, "{} rows", rows.len());
@@ -334,13 +337,12 @@ fn a_full_disk_refuses_and_recovers_inside_the_process() {
         let torn = TornDisk::default();
         let (consensus, tape, disk) = start(&torn, settings()).await;
         propose(&consensus, 0..10).await;
-        // When only the reserved disk space is left, the log refuses the proposal before anything
-        // is written.
+        // When the disk is nearly full, the Raft log rejects a proposal without writing anything.
         disk.low.store(true, Ordering::Relaxed);
         assert_eq!(consensus.propose(command(10)).await, Err(ProposeError::Full));
         disk.low.store(false, Ordering::Relaxed);
         propose(&consensus, 10..11).await;
-        // Here the disk becomes full during a write of redb, without an earlier warning.
+        // Now let the disk fill up without warning, in the middle of a redb write.
         torn.arm(DiskFault::Full(0));
         assert_eq!(consensus.propose(command(11)).await, Err(ProposeError::Unknown));
         until(&consensus, |health| health.standing == Standing::Full).await;
@@ -494,8 +496,8 @@ fn blank(term: u64, index: u64) -> RaftEntry {
     openraft::Entry { log_id: id(term, index), payload: openraft::EntryPayload::Blank }
 }
 
-/// The stored index of the last committed entry can be too high. A full disk can store the index of
-/// an entry, and then refuse the entry itself.
+/// The stored commit index can point past the end of the stored log. A nearly full disk can accept
+/// the new commit index but fail to store the log entry at that index.
 #[test]
 fn a_hint_of_what_is_decided_counts_only_as_far_as_the_log_reaches() {
     run(async {
@@ -532,7 +534,8 @@ fn writes_out_of_order_are_refused_in_release_too() {
         assert!(log.truncate_after(Some(id(1, 0))).await.is_err(), "committed");
         log.truncate_after(Some(id(1, 1))).await.unwrap();
         log.append([blank(3, 2)], noop()).await.unwrap();
-        // A reopened log on the same disk must contain the same votes and entries.
+        // After the log is reopened from the same disk, it must contain the same vote and entries
+        // as before.
         tokio::time::sleep(Duration::from_millis(20)).await;
         let mut again = open_log(&disk);
         let state = again.get_log_state().await.unwrap();

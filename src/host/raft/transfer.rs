@@ -1,9 +1,9 @@
-//! Tracks the snapshots that are being sent or received: how many pieces have arrived, and which
-//! pieces must stay on the disk.
+//! Tracks the snapshots that are being sent or received: how many chunks have arrived, and which
+//! chunks must stay on disk.
 //!
-//! When a snapshot becomes current, the pieces of all other snapshots are removed. A [`Pin`]
-//! protects pieces that are still in use, because their snapshot is being built, received,
-//! installed or sent.
+//! When a snapshot becomes the current snapshot, the chunks of all other snapshots are deleted. A
+//! [`Pin`] prevents the deletion of a snapshot that is still being built, received, installed or
+//! sent.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,9 +18,9 @@ const TELL_EVERY: Duration = Duration::from_secs(5);
 /// Progress of a snapshot transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Transfer {
-    /// Number of pieces of the snapshot that have arrived.
+    /// Number of snapshot chunks that have arrived.
     pub done: u32,
-    /// Total number of pieces of the snapshot.
+    /// Total number of chunks in the snapshot.
     pub pieces: u32,
 }
 
@@ -31,7 +31,8 @@ struct Held {
     sends: BTreeMap<u64, Transfer>,
 }
 
-/// The pins that protect pieces of snapshots on one disk. All clones share the same pins.
+/// Tracks which snapshots on a disk are in use and must not be deleted. All clones of this handle
+/// share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pins(Arc<Mutex<Held>>);
 
@@ -40,14 +41,14 @@ impl Pins {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps the pieces of the snapshot `generation` on the disk until the returned pin is dropped.
+    /// Prevents the deletion of a snapshot until the returned guard is dropped. The argument
+    /// `generation` is the snapshot's id.
     pub(crate) fn hold(&self, generation: u64) -> Pin {
         *self.held().pins.entry(generation).or_insert(0) += 1;
         Pin { pins: self.clone(), generation, sends: false }
     }
 
-    /// Protects the pieces of the snapshot like [`Self::hold`], and marks the snapshot as being
-    /// sent.
+    /// Like [`Self::hold`], but also records that the snapshot is being sent to another node.
     pub(crate) fn hold_for_sending(&self, generation: u64) -> Pin {
         let mut pin = self.hold(generation);
         self.held().sending += 1;
@@ -55,7 +56,7 @@ impl Pins {
         pin
     }
 
-    /// Returns the generation numbers of all snapshots whose pieces must stay on the disk.
+    /// Returns the ids (generation numbers) of all snapshots that must not be deleted.
     pub(crate) fn generations(&self) -> Vec<u64> {
         self.held().pins.keys().copied().collect()
     }
@@ -65,7 +66,7 @@ impl Pins {
         self.held().sending > 0
     }
 
-    /// Returns the progress of each snapshot that is being sent, by the raft id of the receiver.
+    /// Returns the progress of each outgoing snapshot transfer, keyed by the receiver's Raft id.
     pub(crate) fn sends(&self) -> BTreeMap<u64, Transfer> {
         self.held().sends.clone()
     }
@@ -77,7 +78,7 @@ impl Pins {
     }
 }
 
-/// Keeps the pieces of one snapshot on the disk as long as this value exists.
+/// A guard that prevents one snapshot from being deleted from the disk until the guard is dropped.
 #[derive(Debug)]
 pub(crate) struct Pin {
     pins: Pins,
@@ -108,7 +109,7 @@ pub(crate) struct Send<R: AsyncRuntime> {
 }
 
 impl<R: AsyncRuntime> Send<R> {
-    /// Records how many pieces of the snapshot have arrived.
+    /// Records how many snapshot chunks have reached the receiver.
     pub(crate) fn arrived(&mut self, done: u32) {
         let mut held = self.pins.held();
         let Some(transfer) = held.sends.get_mut(&self.to) else { return };

@@ -1,5 +1,6 @@
-//! Collects what a node knows about the voters of its cluster. [`cluster::fitness`] then decides
-//! which voter should lead, and whether the log accepts new commands.
+//! Collects what a node knows about the voters of its cluster. [`cluster::fitness`] uses the
+//! collected information to decide which voter should lead, and whether the cluster accepts new
+//! commands.
 
 use cluster::clocks;
 use cluster::fitness::{self, Voter};
@@ -15,19 +16,19 @@ use crate::disk::Disk;
 use crate::message::peer::Vitals;
 
 impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
-    /// Returns whether this node's disk has enough free space for new commands. The disk space in
-    /// reserve does not count as free.
+    /// Returns whether this node's disk has enough free space for new commands. Reserved disk space
+    /// is not counted as free.
     pub fn has_room(&self) -> bool {
         self.inner.disk.free_bytes().is_none_or(|free| free >= LOW_SPACE_BYTES)
     }
 
-    /// Returns whether this node's disk is full. The disk also counts as full if the log has
-    /// stopped for lack of space.
+    /// Returns whether this node's disk is full. The disk is also considered full if Raft is paused
+    /// for lack of space.
     pub(crate) fn is_full(&self) -> bool {
         !self.has_room() || self.status().standing == Standing::Full
     }
 
-    /// Returns the state of this node for its answers to the other members.
+    /// Returns the health information that this node reports to the other members.
     pub(crate) fn vitals(&self) -> Vitals {
         let status = self.status();
         let refuses = status.leader == Some(status.id) && self.lacks_room();
@@ -36,7 +37,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         Vitals { disk_full: self.is_full(), refuses, wall: None, witness, unheard }
     }
 
-    /// Returns the number of voters that have not answered this node recently.
+    /// Returns the number of voters that have not responded to this node recently.
     fn unheard(&self) -> u64 {
         let (own, alive) = (self.status().id, self.inner.members.alive());
         let voters = self.composition().voters;
@@ -44,7 +45,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         u64::try_from(silent.count()).unwrap_or(u64::MAX)
     }
 
-    /// Returns the voters, as far as this node knows them. The list is empty while openraft is
+    /// Returns this node's view of the cluster's voters. The list is empty while openraft is
     /// stopped.
     pub(crate) fn voters(&self) -> Vec<Voter> {
         let Composition { voters, lag, .. } = self.composition();
@@ -78,28 +79,29 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
         voters.into_iter().map(voter).collect()
     }
 
-    /// Returns the raft ids of the voters. The voter that should lead comes first.
+    /// Returns the Raft ids of the voters. The voter that is best suited to be leader comes first.
     pub(crate) fn ranking(&self) -> Vec<u64> {
         let mut voters = self.voters();
         fitness::rank(&mut voters);
         voters.iter().map(|one| one.id).collect()
     }
 
-    /// Returns the voter that takes over when this node must stop leading. Returns `None` if no
-    /// other voter has answered recently.
+    /// Returns the voter that should take over when this node has to step down as leader. Returns
+    /// `None` if no other voter has responded recently.
     pub(crate) fn heir(&self) -> Option<u64> {
         fitness::heir(self.status().id, self.voters())
     }
 
-    /// Returns the voter that should lead instead of this leader, for example because this node's
-    /// disk is full, or because the other voter hears more of the members. Returns `None` if this
-    /// node should continue to lead.
+    /// Returns the voter to which this node should hand over the leadership. For example, a leader
+    /// gives up the leadership if its disk is full, or if another voter can reach more members.
+    /// Returns `None` if this node should continue to lead.
     pub(crate) fn successor(&self) -> Option<u64> {
         fitness::successor(self.status().id, &self.voters())
     }
 
-    /// Returns whether the log refuses commands because too many disks are full. The leader makes
-    /// this decision, and its answers inform the other nodes.
+    /// Returns whether the cluster rejects new commands because too few live voters have free disk
+    /// space. Only the leader evaluates the voters' free disk space. A follower returns the value
+    /// that the leader last reported.
     pub(crate) fn lacks_room(&self) -> bool {
         let status = self.status();
         if status.leader == Some(status.id) {

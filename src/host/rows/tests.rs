@@ -1,5 +1,5 @@
-//! Tests how missing rows of the event log are tracked across snapshots, pieces, crashes and full
-//! disks.
+//! Tests how a node tracks the gaps in its event log. The tests cover snapshot installation, the
+//! fetching of missing events, crashes and full disks.
 
 use std::future::{Ready, ready};
 use std::sync::Arc;
@@ -51,7 +51,7 @@ fn rows(range: std::ops::Range<u64>) -> Vec<Row> {
     range.map(|sequence| Row { sequence, record: b"row".to_vec() }).collect()
 }
 
-/// Calls [`Ledger::jump_to`] with the given event numbers.
+/// Calls [`Ledger::jump_to`] with the given event sequence numbers.
 fn jump(ledger: &OnDisk, before: u64, first: u64, next: u64) {
     ledger.jump_to(before, first, next).unwrap();
 }
@@ -110,8 +110,8 @@ fn a_gap_outlives_every_power_cut_whatever_was_lost_with_it() {
         torn.reboot(&mut Dice(cut_after));
         let disk = Inline::open(&torn);
         let after = ledger(&disk);
-        // The snapshot includes the events below 50. A replay of the log recreates event 50 and the
-        // later ones.
+        // The snapshot covers the events with sequence numbers below 50. Replaying the Raft log
+        // recreates the events with sequence numbers 50 and above.
         jump(&after, 1, 1, 50);
         disk.put(50..60);
         let known = disk.0.event_rows(1, 100).unwrap();
@@ -166,7 +166,7 @@ fn what_the_log_keeps_no_more_is_not_wanted() {
 
 #[test]
 fn an_answer_counts_up_to_its_first_gap_or_lie() {
-    // None of the rows is accepted, because their records are invalid.
+    // These test rows do not contain validly encoded events, so all of them must be rejected.
     assert!(sound(rows(5..9), 5, 9).is_empty());
     assert!(sound(rows(6..9), 5, 9).is_empty());
 }

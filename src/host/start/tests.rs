@@ -1,4 +1,4 @@
-//! Tests that a failed start of a node reports the right error and closes all sockets.
+//! Tests boot failures: the node must report the right error and close all its sockets.
 
 use std::future::{Ready, pending, ready};
 use std::io;
@@ -59,7 +59,7 @@ impl Writer for Never {
     }
 }
 
-/// A listener that never gets a connection.
+/// A mock listener that never receives a connection.
 struct Quiet {
     _open: Arc<()>,
 }
@@ -95,13 +95,13 @@ impl Disk for Inline {
     }
 }
 
-/// A simulated environment for a single node, without other nodes. In this environment, the node
-/// cannot store an unfinished change of membership.
+/// A mock I/O environment (`World`) for a single node without peers. In this mock, writing the file
+/// that records a pending membership change always fails.
 #[derive(Clone)]
 struct Lonely {
     node_key: Vec<u8>,
-    /// A weak reference to each listener that was ever opened. The reference becomes invalid when
-    /// the listener is closed.
+    /// A weak reference to each listener that was ever opened. Closing a listener drops the only
+    /// strong reference, so a test can use the `Weak` to check whether the listener is still open.
     listeners: Arc<Mutex<Vec<Weak<()>>>>,
 }
 
@@ -162,8 +162,8 @@ fn place(beginning: Beginning) -> PeerSettings {
     }
 }
 
-/// Starts a node whose identity key has `key_bytes` bytes. Returns the environment and the error of
-/// the failed start.
+/// Tries to boot a node whose identity key is `key_bytes` bytes long, and expects the boot to fail.
+/// Returns the mock `World` that was used, and the boot error.
 async fn fail(key_bytes: usize) -> (Lonely, StartError) {
     let world = Lonely { node_key: vec![3; key_bytes], listeners: Arc::default() };
     let disk = Inline(Arc::new(Database::open(TornDisk::default()).unwrap()));
@@ -207,7 +207,8 @@ fn a_start_that_fails_late_closes_the_listener_for_other_nodes() {
     });
 }
 
-/// A founder that is greeted without the seed list does not vote with the greeting node.
+/// A node's very first `Hello` message must include the hash of its seed list. Nodes create a
+/// cluster together only if their seed lists have the same hash.
 #[test]
 fn the_very_first_greeting_tells_how_the_node_finds_its_cluster() {
     TokioRuntime::run(async {

@@ -3,41 +3,47 @@
 
 use bytes::Bytes;
 
-/// Names a single value in the storage.
+/// The key of a metadata value in the storage.
 ///
-/// The storage file contains the name of each value, so never rename a value or reuse its name.
+/// Never rename or reuse a metadata key, because the names are stored in the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Meta {
-    /// The vote that this node has given.
+    /// The Raft vote that this node has cast.
     Vote,
     /// The last log entry known to be committed.
     Committed,
-    /// The description of the current snapshot, with the last log entry that it includes.
+    /// The current snapshot's metadata, including the last log entry that the snapshot covers.
     Snapshot,
-    /// The cluster to which this log belongs, and the raft id of this node.
+    /// The id of the cluster that this storage belongs to, and this node's Raft id.
     Identity,
-    /// Number of times that this node has started.
+    /// Number of times that this node has booted.
     Boot,
-    /// The Paxos promises that this node has made to the other founders.
+    /// The Paxos promises that this node made during the vote on creating the cluster.
     Founding,
-    /// The id of this node's request for admission.
+    /// The id of this node's request to join a cluster.
     Admission,
-    /// The event rows that are missing on this node's disk, as ranges.
+    /// The gaps in this node's copy of the event log, as ranges of sequence numbers.
     Rows,
-    /// The [`Stamp`](super::Stamp) of the file that contained this storage at the last start.
+    /// The storage file's inode number and creation time ([`Stamp`](super::Stamp)), as recorded at
+    /// the last boot.
     File,
-    /// Fingerprints of the keys that belong to the storage.
+    /// Fingerprints of the node's two key files, `node.key` and `data.key`. The node uses the
+    /// fingerprints to detect key files that do not match this storage file.
     Keys,
-    /// Term and index of the last log entry that a candidate must have to get this node's vote.
+    /// A minimum log position (term and index). This node refuses to vote for a candidate whose log
+    /// is behind that position.
     Floor,
-    /// The parent cluster that the operator allows to run beside this cluster.
+    /// The id of the original cluster from which this cluster was restored or recovered. The value
+    /// is present only if the operator has allowed the old and the new cluster to run side by side.
     Parent,
-    /// State time of the copied storage with which the node has continued.
+    /// The approximate time at which the storage file was copied, taken from the last timestamp in
+    /// its replicated state. A node saves this time when it boots from an old copy of its storage
+    /// file and keeps its raft id.
     Copied,
 }
 
 impl Meta {
-    /// Returns the key of this value in the table `meta`.
+    /// Returns the string key under which this value is stored in the `meta` table.
     pub(crate) const fn key(self) -> &'static str {
         match self {
             Self::Vote => "vote",
@@ -62,8 +68,9 @@ impl Meta {
 pub enum Op {
     /// Appends a log record.
     PutLog {
-        /// Index of the preceding record, even if it is purged; `None` for the first record of all.
-        /// If the preceding record was refused, its successor is also refused, so that the log
+        /// The index at which the log must currently end, or `None` if the new record is the very
+        /// first. If purging has emptied the log, the log ends at the last purged index. If the
+        /// storage rejected the preceding record, it also rejects this record, so that the log
         /// never has a gap.
         after: Option<u64>,
         /// Index of the record in the log, counted from 0.
@@ -76,64 +83,67 @@ pub enum Op {
         /// Index of the first removed record.
         index: u64,
     },
-    /// Removes the log records up to and including `index`. The next log record must follow
-    /// `index`, even if the log ended before `index`.
+    /// Removes the log records up to and including `index`. The next record to be appended must
+    /// have index `index + 1`, even if `index` lies beyond the current end of the log.
     PurgeLogThrough {
         /// Index of the last removed record.
         index: u64,
-        /// Encoded log id of the last removed record, which
-        /// [`Database::purged`](super::Database::purged) returns.
+        /// Encoded log id of the last removed record. [`Database::purged`](super::Database::purged)
+        /// later returns this id.
         log_id: Bytes,
     },
-    /// Sets a named value.
+    /// Sets a metadata value.
     PutMeta {
-        /// Name of the value.
+        /// Key of the metadata value.
         key: Meta,
         /// The value as bytes.
         value: Bytes,
     },
-    /// Stores one piece of a snapshot.
+    /// Stores one chunk of a snapshot.
     PutSnapshotChunk {
-        /// Generation number of the snapshot.
+        /// The snapshot's id (generation number).
         generation: u64,
-        /// Number of the piece, counted from 0.
+        /// Index of the chunk within the snapshot, starting at 0.
         chunk: u32,
-        /// Content of the piece.
+        /// The contents of the snapshot chunk.
         bytes: Bytes,
     },
     /// Removes all snapshots except those in `keep`.
     DropSnapshotsExcept {
-        /// Generation numbers of the snapshots to keep: the current one, and all that are in use.
+        /// Ids (generation numbers) of the snapshots to keep: the current snapshot, and all
+        /// snapshots that are in use.
         keep: Vec<u64>,
     },
-    /// Stores one row of the event log, or replaces it.
+    /// Inserts or replaces one row of the event log.
     PutEventRow {
-        /// Sequence number of the event row.
+        /// Sequence number of the event.
         sequence: u64,
-        /// The encoded event row.
+        /// The encoded event.
         row: Bytes,
     },
-    /// Removes the event rows below a sequence number.
+    /// Removes all events below a sequence number from the event log.
     DropEventRowsBelow {
-        /// Sequence number of the first row that is kept.
+        /// Sequence number of the first event to keep.
         sequence: u64,
     },
-    /// Sets a cursor. A cursor shows how far a consumer has read the events, or how many granted
-    /// downlink counter values are used.
+    /// Inserts or replaces a local key-value record, which is not replicated to other nodes. In the
+    /// code, a local key-value record is called a *cursor*. For example, a node reserves a range of
+    /// downlink frame counters, and uses a cursor to record how many it has used.
     PutCursor {
-        /// Name of the cursor, by convention at most 512 bytes long.
+        /// The record's key. Callers should keep keys to at most 512 bytes, but the limit is not
+        /// enforced.
         key: Bytes,
-        /// Value of the cursor.
+        /// The record's value.
         value: Bytes,
     },
-    /// Removes a cursor.
+    /// Removes a local key-value record.
     DropCursor {
-        /// Name of the cursor.
+        /// Key of the record to remove.
         key: Bytes,
     },
 }
 
-/// Operations that become durable together or not at all, and that are applied in the given order.
+/// A list of storage operations that are applied in order and become durable atomically.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Batch {
     ops: Vec<Op>,
@@ -141,8 +151,8 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Creates an empty batch. A commit of an empty batch waits for all batches that were submitted
-    /// before.
+    /// Creates an empty batch. To wait until all earlier batches are durable, commit an empty
+    /// batch.
     pub const fn new() -> Self {
         Self { ops: Vec::new(), lazy: false }
     }
@@ -159,19 +169,19 @@ impl Batch {
         self.ops.push(op);
     }
 
-    /// Makes the batch lazy. A lazy batch gets no fsync of its own. The next fsync also makes the
-    /// lazy batch durable.
+    /// Marks the batch as lazy, which means that committing the batch does not trigger an fsync.
+    /// The batch becomes durable when a later write triggers an fsync.
     ///
-    /// Lazy batches are for data that can be recreated from the log. While the disk is full, the
-    /// storage keeps lazy batches in memory, up to a limit, and writes them later. A batch that
-    /// changes the log is never lazy.
+    /// Skip the fsync only for data that can be recreated from the Raft log. While the disk is
+    /// full, the storage buffers these batches in memory, up to a limit, and writes them later. A
+    /// batch that modifies the Raft log is always fsynced, even if this method was called.
     #[must_use]
     pub fn lazily(mut self) -> Self {
         self.lazy = true;
         self
     }
 
-    /// Whether the batch is lazy: it gets no fsync of its own.
+    /// Returns whether the batch is lazy, which means that committing it does not trigger an fsync.
     pub fn is_lazy(&self) -> bool {
         self.lazy && !self.ops.iter().any(Op::changes_log)
     }
@@ -191,7 +201,7 @@ impl Batch {
         self.ops.is_empty()
     }
 
-    /// Returns the number of bytes in the batch, for queues that limit their size.
+    /// Returns the size of the batch in bytes, for use by size-limited queues.
     pub fn bytes(&self) -> usize {
         self.ops.iter().map(Op::bytes).sum()
     }

@@ -1,4 +1,4 @@
-//! The reasons why the storage refuses a batch, fails or stops.
+//! The errors that the storage can report.
 
 use std::path::PathBuf;
 
@@ -7,15 +7,16 @@ use std::path::PathBuf;
 /// A storage error can be cloned, because one failed fsync can fail several batches.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StorageError {
-    /// The disk is full. The batch was not stored. Later batches can succeed when there is free
-    /// space again.
+    /// The disk is full. The batch was not stored. Later batches can succeed after disk space has
+    /// been freed.
     #[error("disk full: nothing was stored")]
     Full,
-    /// An fsync failed. After a failed fsync, the content of the disk is unknown, so nothing more
-    /// is written. Another fsync could report success although the data is not on the disk.
+    /// An fsync failed. After a failed fsync, the contents of the disk are unknown, so the storage
+    /// performs no further writes. A failed fsync is not retried, because the retry could report
+    /// success even though the data never reached the disk.
     #[error("fsync failed: {text}; stopping, since what the disk holds is unknown")]
     Sync {
-        /// The error text of the operating system.
+        /// The error message from the operating system.
         text: String,
     },
     /// Reading or writing the file failed, but not because of a full disk.
@@ -23,40 +24,41 @@ pub enum StorageError {
     Io {
         /// The operation during which the error occurred.
         doing: &'static str,
-        /// The error text of the operating system or of the storage engine.
+        /// The error message from the operating system or from redb.
         text: String,
     },
     /// An earlier failure has stopped the storage permanently.
     #[error("storage stopped by an earlier failure: {text}")]
     Stopped {
-        /// The text of the first failure.
+        /// The error message of the original failure.
         text: String,
     },
     /// A record does not match its checksum.
     #[error("corrupt record in table `{table}`, key {key}: checksum mismatch (bit rot?)")]
     Corrupt {
-        /// The table of the record.
+        /// Name of the database table that contains the corrupt record.
         table: &'static str,
         /// The key of the record, as text.
         key: String,
     },
-    /// A record matches its checksum, but this version cannot read its content.
+    /// A record matches its checksum, but this version of Tern cannot decode it.
     #[error("unreadable record in table `{table}`, key {key}: {text}")]
     Unreadable {
-        /// The table of the record.
+        /// Name of the database table that contains the unreadable record.
         table: &'static str,
         /// The key of the record, as text.
         key: String,
-        /// The reason why the content cannot be read.
+        /// The reason why the record cannot be decoded.
         text: String,
     },
-    /// A log record does not follow the last record of the log. The log refuses a whole batch if
-    /// one of its records leaves a gap.
+    /// The caller tried to append a record that does not directly follow the last record in the
+    /// log. The storage rejects the whole batch if any of its records would leave a gap in the log.
     #[error("log record {index} does not follow {last:?}: the batch was not stored")]
     LogGap {
-        /// Index of the refused log record.
+        /// Index of the rejected log record.
         index: u64,
-        /// Index of the last record in the log, or of the last purged record.
+        /// Index of the last record in the log. If purging has emptied the log, this is the index
+        /// of the last purged record.
         last: Option<u64>,
     },
     /// A log record that must exist is missing.
@@ -65,17 +67,17 @@ pub enum StorageError {
         /// Index of the missing log record.
         index: u64,
     },
-    /// The data folder was written by a newer version.
+    /// The data folder was written by a newer version of Tern.
     #[error(
         "the data folder has format {found}, this version knows up to {known}: upgrade this node"
     )]
     TooNew {
-        /// Format number of the data folder.
+        /// Format version of the data folder.
         found: u32,
-        /// Newest format number that this version can read.
+        /// Newest format version that this version of Tern can read.
         known: u32,
     },
-    /// Another process uses the data folder.
+    /// Another process is using the data folder.
     #[error("the data folder {path} is in use by {holder}")]
     Locked {
         /// Path of the data folder.
@@ -93,7 +95,7 @@ impl StorageError {
     }
 }
 
-/// openraft needs this conversion, because its interface knows only I/O errors.
+/// openraft needs this conversion, because its storage traits can only return I/O errors.
 impl From<StorageError> for std::io::Error {
     fn from(error: StorageError) -> Self {
         let kind = if error == StorageError::Full {

@@ -23,13 +23,13 @@ const LOCK: &str = "lock";
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    // The lock file stays open to keep its lock. The operating system releases the lock when the
-    // process ends, even after a crash.
+    // Keep the lock file open, because closing the file would release the lock. The operating
+    // system releases the lock when the process ends, even after a crash.
     lock: FolderLock,
 }
 
-/// The lock of a data folder. The lock ends when the last clone of this value is dropped, or when
-/// it is released explicitly.
+/// The lock of a data folder. The lock is released when the last clone of this value is dropped,
+/// unless it was released explicitly before.
 #[derive(Clone, Debug)]
 pub struct FolderLock(Arc<File>);
 
@@ -37,7 +37,7 @@ impl FolderLock {
     /// Releases the lock, so that other processes can open the folder. This process might still be
     /// reading the storage file.
     ///
-    /// * Errors: errors of the file system.
+    /// * Errors: any file system error.
     pub fn release(&self) -> io::Result<()> {
         self.0.unlock()
     }
@@ -63,8 +63,8 @@ impl Folder {
             }
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
-        // A full disk does not matter here, because the process id is only for error messages of
-        // other processes.
+        // Write the process id into the lock file, so that another process can report who holds the
+        // lock. The id is only informational, so ignore a failed write, for example on a full disk.
         let named = lock
             .set_len(0)
             .and_then(|()| lock.rewind())
@@ -75,7 +75,7 @@ impl Folder {
         Ok(Self { path: path.to_path_buf(), lock: FolderLock(Arc::new(lock)) })
     }
 
-    /// Returns the lock of the data folder.
+    /// Returns a handle to the lock that this process already holds on the data folder.
     pub fn lock(&self) -> FolderLock {
         self.lock.clone()
     }

@@ -1,8 +1,9 @@
 //! Turns panics of the storage engine into errors.
 //!
-//! redb can panic when it reads a page with flipped bits, because it verifies checksums only when
-//! it repairs a file. A panic of redb counts as a disk error, which stops the node or fails a
-//! single read.
+//! redb verifies checksums only while repairing a file. During normal operation, a corrupt page
+//! therefore goes undetected and can make redb panic. A panic in redb is reported as a disk error.
+//! A panic during a write stops the node, whereas a panic during a read might only make that read
+//! fail.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,8 +12,8 @@ use super::StorageError;
 
 /// Runs `work`, and converts a panic of the storage engine into [`StorageError::Io`].
 ///
-/// After a caught panic, the storage engine's locks are poisoned, so all its later calls fail
-/// safely.
+/// A panic poisons redb's internal locks. Catching the panic is safe, because the poisoned locks
+/// make later calls fail before they can use any inconsistent state.
 pub(crate) fn guarded<T>(
     doing: &'static str,
     work: impl FnOnce() -> Result<T, StorageError>,

@@ -1,8 +1,8 @@
-//! Defines how the file of the storage engine is created, and how it is opened again.
+//! Defines how redb's database file is created and reopened.
 //!
-//! The simulator has a [`Medium`] of its own. [`Watched`] sits between redb and the medium, and
-//! remembers the first failed call. The node must distinguish "no space" from "fsync failed", but
-//! redb reports both as "I/O error".
+//! The simulator provides its own implementation of [`Medium`]. [`Watched`] wraps the file backend
+//! that redb uses, and records the first call that fails. The node must distinguish "no space" from
+//! "fsync failed", but redb reports both as "I/O error".
 
 use std::fmt;
 use std::io;
@@ -14,55 +14,59 @@ use sabotage::Bug;
 
 use super::{Stamp, StorageError};
 
-/// Gives the storage engine access to its file.
+/// Gives redb access to the storage file.
 ///
-/// The file is written and synced under a temporary name and then renamed, because a half-created
-/// file cannot be repaired.
+/// A new storage file is written and synced under a temporary name and then renamed, because a
+/// half-created file cannot be repaired.
 pub trait Medium: Send + Sync + 'static {
     /// Whether the file exists under its final name.
     fn exists(&self) -> io::Result<bool>;
 
-    /// Creates an empty file under the temporary name, and discards an older file of that name.
+    /// Creates an empty file under the temporary name, replacing any existing file with that name.
     fn create_temporary(&self) -> io::Result<Box<dyn StorageBackend>>;
 
-    /// Gives the temporary file its final name durably: syncs the file, renames it, and syncs the
-    /// folder.
+    /// Syncs the temporary file, renames it to its final name, and then syncs the folder to make
+    /// the rename durable.
     fn publish(&self) -> io::Result<()>;
 
     /// Opens the file under its final name.
     ///
-    /// A node calls this function when it starts, and again after the disk was full. Before the
-    /// second call, the node closes the earlier backend.
+    /// A node calls this function at boot, and again to reopen the file after the disk was full.
+    /// The node always closes the file before reopening it.
     fn open(&self) -> io::Result<Box<dyn StorageBackend>>;
 
-    /// Returns the identity of the file; `None` if the medium provides no identity.
+    /// Returns the file's inode number and creation time, or `None` if this implementation cannot
+    /// provide them.
     fn stamp(&self) -> io::Result<Option<Stamp>> {
         Ok(None)
     }
 
-    /// Whether the file has the mark that [`Medium::set_suspect`] sets after a failed fsync. An
-    /// earlier process might have set the mark.
+    /// Returns whether the file was flagged as suspect with [`Medium::set_suspect`] after a failed
+    /// fsync. The fsync might have failed in an earlier process, before the node restarted.
     ///
-    /// The default implementation stores no mark, and always returns false. A medium whose cache is
-    /// lost when the process ends needs no mark.
+    /// The default implementation does not track failed fsyncs, and always returns false. Override
+    /// this method only if a restarted process can read data that never reached the disk, for
+    /// example from the kernel's page cache.
     fn is_suspect(&self) -> io::Result<bool> {
         Ok(false)
     }
 
-    /// Marks the file after a failed fsync, or removes the mark after the file has been written
-    /// again.
+    /// Flags the file as suspect after a failed fsync, or clears the flag after the file has been
+    /// rewritten.
     ///
-    /// The mark need not survive a power cut, because a power cut also empties the cache.
+    /// The flag does not need to survive a power cut. The flag means that the kernel's cache might
+    /// differ from the disk. After a power cut, the kernel's cache is empty and can no longer
+    /// disagree with the disk.
     fn set_suspect(&self, _suspect: bool) -> io::Result<()> {
         Ok(())
     }
 }
 
-/// Writes the whole storage file again, in place, after an fsync of the file has failed.
+/// Rewrites the whole storage file in place after a failed fsync.
 ///
-/// The kernel's cache can contain pages that count as written although they are not on the disk. A
-/// power cut would lose pages that are only in the cache. Writing the pages again marks them as
-/// changed, so that the kernel writes them to the disk.
+/// After a failed fsync, the kernel's cache can contain pages that are marked clean but never
+/// reached the disk. A power cut would lose pages that are only in the cache. Rewriting the pages
+/// marks them dirty, so that the kernel flushes them to the disk.
 pub(crate) fn rewrite(medium: &dyn Medium) -> Result<(), StorageError> {
     let doing = "writing the file anew after a failed fsync";
     let backend = medium.open().map_err(|e| StorageError::io(doing, e))?;
@@ -88,20 +92,21 @@ pub(crate) fn rewrite(medium: &dyn Medium) -> Result<(), StorageError> {
     })
 }
 
-/// Number of bytes that are rewritten in one step.
+/// Number of bytes to rewrite at a time.
 const REWRITE_BYTES: usize = 1024 * 1024;
 
 /// The first failure of a storage backend, if there was one.
 pub(crate) type Failure = Arc<Mutex<Option<StorageError>>>;
 
-/// A storage backend that remembers its first failed call and then refuses all further calls.
+/// A storage backend that records its first failed call and then rejects all further calls.
 pub(crate) struct Watched {
     inner: Box<dyn StorageBackend>,
     failure: Failure,
 }
 
 impl Watched {
-    /// Wraps a storage backend. The second returned value will contain the backend's first failure.
+    /// Wraps a storage backend. Also returns a shared handle from which the caller can read the
+    /// first I/O error, if one occurs.
     pub(crate) fn new(inner: Box<dyn StorageBackend>) -> (Self, Failure) {
         let failure = Failure::default();
         (Self { inner, failure: Arc::clone(&failure) }, failure)
@@ -121,8 +126,8 @@ impl Watched {
         })
     }
 
-    /// Returns an error after the first failed call. After a failure, redb's clean-up must not
-    /// write to a disk with unknown content.
+    /// Returns an error if any earlier call to the backend has failed. After a failure, the
+    /// contents of the disk are unknown, so redb's clean-up code must not write to the disk.
     fn alive(&self) -> io::Result<()> {
         match &*self.failure.lock().unwrap_or_else(PoisonError::into_inner) {
             None => Ok(()),

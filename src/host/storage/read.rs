@@ -1,6 +1,7 @@
-//! Reads log records, single values, pieces of snapshots, event rows and cursors from the storage.
+//! Reads from the storage's tables: the Raft log, metadata, snapshots, the event log, and local
+//! key-value records.
 //!
-//! The error for a damaged record names that record. A damaged record is never skipped.
+//! If a record is corrupt, the error identifies the record. A corrupt record is never skipped.
 
 use std::ops::Range;
 
@@ -14,11 +15,11 @@ use super::tables::{
 };
 use super::{Database, Engine, FORMAT, Meta, Position, StorageError, first};
 
-/// Name of the failed operation in errors about opening the file.
+/// Error context for the checks that run when the storage file is opened.
 const OPENING: &str = "looking at the storage file";
 
 impl Database {
-    /// Returns the value that is stored under this name, if there is one.
+    /// Returns the metadata value that is stored under `key`, if there is one.
     pub fn meta(&self, key: Meta) -> Result<Option<Bytes>, StorageError> {
         self.read(|engine| engine.meta(key.key()))
     }
@@ -34,8 +35,8 @@ impl Database {
         self.read(Engine::log_bounds)
     }
 
-    /// Returns the existing log records in a range of indexes, up to about `max_bytes` but at least
-    /// one record.
+    /// Returns the log records that exist within an index range. Stops reading after about
+    /// `max_bytes` bytes, but returns at least one record.
     ///
     /// Errors: [`StorageError::LogMissing`] if a record between two existing records is missing.
     pub fn log(
@@ -66,7 +67,7 @@ impl Database {
         })
     }
 
-    /// Returns one piece of a snapshot, if it is stored.
+    /// Returns one chunk of a snapshot, if the chunk is stored.
     pub fn snapshot_chunk(
         &self,
         generation: u64,
@@ -82,7 +83,7 @@ impl Database {
         })
     }
 
-    /// Returns at most `limit` event rows in order, beginning with the sequence number `from`.
+    /// Returns at most `limit` rows of the event log in order, beginning at sequence number `from`.
     pub fn event_rows(&self, from: u64, limit: usize) -> Result<Vec<(u64, Bytes)>, StorageError> {
         self.read(|engine| {
             let table = engine.table(EVENTS)?;
@@ -99,8 +100,8 @@ impl Database {
         })
     }
 
-    /// Returns the first and the last sequence number of the event rows. Returns `None` if there
-    /// are no rows.
+    /// Returns the sequence numbers of the oldest and the newest event in the stored event log.
+    /// Returns `None` if no events are stored.
     pub fn event_bounds(&self) -> Result<Option<(u64, u64)>, StorageError> {
         self.read(|engine| {
             let table = engine.table(EVENTS)?;
@@ -110,7 +111,7 @@ impl Database {
         })
     }
 
-    /// Returns the value of one cursor, if it is set.
+    /// Returns the value of the local (unreplicated) record with this key, if the record exists.
     pub fn cursor(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         self.read(|engine| {
             let table = engine.table(CURSORS)?;
@@ -119,7 +120,7 @@ impl Database {
         })
     }
 
-    /// Returns all cursors whose key begins with `prefix`, in the order of their keys.
+    /// Returns all local (unreplicated) records whose key begins with `prefix`, sorted by key.
     pub fn cursors(&self, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
         self.read(|engine| {
             let table = engine.table(CURSORS)?;
@@ -149,7 +150,7 @@ impl Database {
 }
 
 impl Engine {
-    /// Returns an error if the file was written by a newer version.
+    /// Returns an error if the storage file was written by a newer version of Tern.
     pub(crate) fn check_format(&self) -> Result<(), StorageError> {
         let found = guarded(OPENING, || self.number(FORMAT_KEY))?;
         let found = u32::from_le_bytes(found);
@@ -159,7 +160,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Returns the end of the log, and the number of transactions so far.
+    /// Returns the last log index and the transaction count.
     pub(crate) fn position(&self) -> Result<Position, StorageError> {
         guarded(OPENING, || {
             let purged = self.purged()?.map(|(index, _)| index);
@@ -205,7 +206,8 @@ impl Engine {
         self.noting(txn.open_table(definition))
     }
 
-    /// Replaces redb's unspecific I/O error with the failure that the backend recorded.
+    /// Replaces redb's generic I/O error with the specific failure that the storage backend
+    /// recorded.
     fn noting<T>(&self, result: Result<T, impl Into<redb::Error>>) -> Result<T, StorageError> {
         result.map_err(|error| first(&self.failure, "reading", &error.into()))
     }

@@ -1,8 +1,8 @@
-//! The form of a record on the disk: four bytes of CRC-32C, followed by the content.
+//! The on-disk format of a record: a four-byte CRC-32C checksum, followed by the content.
 //!
-//! redb checks its pages only when it repairs a file, and would not notice flipped bits in a page
-//! that it reads. The checksum also covers the table and the key, and thus detects a record in the
-//! wrong place.
+//! Records need their own checksum, because redb detects flipped bits only while repairing a file,
+//! not during normal reads. The checksum also covers the table name and the key, so it detects a
+//! record that is stored in the wrong place.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use sabotage::Bug;
@@ -22,7 +22,7 @@ pub(crate) fn seal(table: &'static str, key: &[u8], content: &[u8]) -> BytesMut 
 
 /// Verifies the checksum of a record and returns its content.
 ///
-/// * `shown`: the key as error messages print it.
+/// * `shown`: a printable form of the key, for use in error messages.
 /// * Errors: [`StorageError::Corrupt`] if the record is shorter than a checksum, or if the checksum
 ///   does not match.
 pub(crate) fn open(
@@ -43,8 +43,8 @@ pub(crate) fn open(
 }
 
 fn checksum(table: &'static str, key: &[u8], content: &[u8]) -> u32 {
-    // In the input of the checksum, a zero byte separates the name of the table from the key. No
-    // name of a table contains a zero byte.
+    // The checksum input uses a zero byte to separate the table name from the key. Table names
+    // never contain a zero byte.
     let crc = crc32c::crc32c_append(crc32c::crc32c(table.as_bytes()), &[0]);
     crc32c::crc32c_append(crc32c::crc32c_append(crc, key), content)
 }

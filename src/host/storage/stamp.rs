@@ -1,29 +1,35 @@
-//! Identifies a storage file, so that a node recognises a copy of the file.
+//! Detects whether a node is running on a copy of its storage file, by looking at the file's
+//! metadata.
 //!
-//! A copy has the same content as the original, but another inode number and another creation time.
-//! The node stores the [`Stamp`] of its file inside the file. A copy therefore contains the stamp
-//! of the original. A restored disk snapshot keeps the inode number and the creation time of the
-//! file. The restored file therefore does not count as a copy.
+//! A copy of a file has the same contents as the original, but a different inode number and
+//! creation time. The node records the storage file's inode number and creation time (a [`Stamp`])
+//! in the file itself. If the recorded values differ from those that the file system reports, the
+//! file is a copy. Restoring a disk snapshot preserves the inode number and creation time, so this
+//! module cannot detect that kind of rollback.
 
 use minicbor::{Decode, Encode};
 
-/// The identity of a storage file in its file system.
+/// The inode number and creation time of a storage file. A copy of the file gets its own inode
+/// number and creation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Stamp {
     /// Inode number of the file (`st_ino`).
     #[n(0)]
     pub inode: u64,
     /// Creation time of the file, in microseconds since 1970. `None` if the file system does not
-    /// record it.
+    /// record creation times.
     #[n(1)]
     pub born_us: Option<i64>,
 }
 
 impl Stamp {
-    /// Returns whether this stamp and the stamp `noted` belong to different files.
+    /// Returns whether `self` and `noted` describe two different files.
     ///
-    /// The creation time decides if both stamps contain it. Some file systems, like FAT, change the
-    /// inode numbers at each mount. Two new file systems often use the same inode number.
+    /// The two files are compared by creation time. If either file's creation time is unknown, the
+    /// function compares the inode numbers instead. The inode number is only a fallback, because it
+    /// can mislead in two ways. The inode number of a file can change, because some file systems,
+    /// such as FAT, assign new numbers on every mount. Two different files often share an inode
+    /// number if each is on a newly created file system.
     pub fn is_other_than(&self, noted: &Self) -> bool {
         match (self.born_us, noted.born_us) {
             (Some(now), Some(then)) => now != then,

@@ -1,31 +1,35 @@
-//! The five tables of the storage file, and how a batch changes them.
+//! Defines the five tables in the storage file, and applies write batches to them.
 
 use redb::{ReadableTable, TableDefinition, WriteTransaction};
 
 use super::batch::{Batch, Op};
 use super::record::seal;
 
-/// The log: index -> encoded log entry.
+/// The Raft log: index -> encoded log entry.
 pub(crate) const LOG: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("log");
-/// Single values: name -> value.
+/// Metadata: name -> value.
 pub(crate) const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("meta");
-/// Snapshots: generation number and number of the piece -> content of the piece.
+/// The snapshot table, which maps a snapshot id and a chunk index to the contents of the chunk.
 pub(crate) const SNAPSHOT: TableDefinition<'static, (u64, u32), &[u8]> =
     TableDefinition::new("snapshot");
 /// The event log: sequence number -> event row.
 pub(crate) const EVENTS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("events");
-/// Cursors: name -> value.
+/// Local records, which are not replicated to other nodes. Keys and values are arbitrary bytes.
 pub(crate) const CURSORS: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new("cursors");
 
-/// Key in the table `meta` for the format number of the whole file.
+/// The key under which the `meta` table stores the file's format version.
 pub(crate) const FORMAT_KEY: &str = "format";
-/// Key in the table `meta` for the index and the encoded log id of the last purged log record.
+/// The key under which the `meta` table stores the position of the last purged log record. The
+/// stored value is the log index (8 bytes, little-endian), followed by the encoded Raft log id.
 pub(crate) const PURGED_KEY: &str = "purged";
-/// Key in the table `meta` for the number of transactions so far. The number shows whether a
-/// transaction is in the file although its commit has failed.
+/// The `meta` table key that holds the transaction count. Every transaction increments this count.
+/// A transaction can reach the disk even though redb reports a failure. To find out whether a
+/// failed transaction was written, the storage reads the transaction count from disk. Each
+/// transaction stores its own increment, so an increased transaction count proves that the
+/// transaction reached the disk.
 pub(crate) const SERIAL_KEY: &str = "serial";
 
-/// Returns the bytes of a snapshot key for the calculation of the checksum.
+/// Encodes a snapshot chunk's key as bytes, for computing the checksum.
 pub(crate) fn snapshot_key(generation: u64, chunk: u32) -> [u8; 12] {
     let mut key = [0; 12];
     key[..8].copy_from_slice(&generation.to_le_bytes());
@@ -43,7 +47,7 @@ pub(crate) fn create(txn: &WriteTransaction) -> Result<(), redb::Error> {
     Ok(())
 }
 
-/// Writes a single value under its name.
+/// Writes a metadata value under its key.
 pub(crate) fn put_meta(txn: &WriteTransaction, key: &str, value: &[u8]) -> Result<(), redb::Error> {
     let record = seal("meta", key.as_bytes(), value);
     txn.open_table(META)?.insert(key, &record[..])?;
@@ -119,8 +123,9 @@ impl Tables<'_> {
         Ok(())
     }
 
-    /// For each new event row, at most a few old rows must be removed. Read only the first row to
-    /// find out whether any row must be removed.
+    /// Deletes all events with a sequence number below `sequence`. This function runs often and
+    /// usually has little or nothing to delete. As a shortcut, the function returns early unless
+    /// the oldest event is below `sequence`.
     fn drop_events_below(&mut self, sequence: u64) -> Result<(), redb::Error> {
         let first = self.events.first()?.map(|(key, _)| key.value());
         if first.is_some_and(|first| first < sequence) {

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use super::torn::{Dice, Fault, TornDisk};
 use super::{Batch, Database, Folder, Medium, Meta, Op, StorageError};
 
-/// Returns the test batch with the number `n`: two log records, an event row, and a cursor with the
-/// value `n`.
+/// Builds test batch number `n`. The batch writes two log records and one event. The batch also
+/// stores `n` under the key `"batch"`.
 fn batch(n: u64) -> Batch {
     let record = |index: u64| {
         Bytes::from(vec![n.to_le_bytes()[0]; 1 + usize::try_from(index % 700).unwrap()])
@@ -32,8 +32,8 @@ fn cursor(database: &Database, key: &str) -> Option<u64> {
     Some(u64::from_le_bytes(value[..].try_into().unwrap()))
 }
 
-/// Checks that the disk contains every test batch completely. Returns the number of the next test
-/// batch.
+/// Asserts that no test batch is missing from the disk or only partly written. Returns the index of
+/// the next test batch to write.
 fn next_batch(database: &Database) -> u64 {
     let last = cursor(database, "batch");
     let next = last.map_or(0, |last| last + 1);
@@ -187,7 +187,7 @@ fn a_full_disk_refuses_at_every_write_and_passes() {
             refused += 1;
             assert_eq!(outcome[0], Err(StorageError::Full), "site {site}");
             assert_eq!(outcome[1], Ok(()), "site {site}: a lazy batch is kept for later");
-            // The disk is still full, so it refuses the batch a second time.
+            // The disk is still full, so retrying the same write must fail again.
             let again = database.commit_one(batch(1));
             assert!(again.is_err(), "site {site}");
         }
@@ -220,7 +220,9 @@ fn after_a_full_disk_the_log_goes_on_behind_what_the_file_holds() {
             break;
         }
         disk.make_room();
-        // This empty commit makes the database read its file again, as a restarted log does.
+        // The storage closes its file after a disk-full error, and reopens the file on the next
+        // commit. Commit an empty batch to make the storage reopen its file. A real node does the
+        // same when it restarts Raft after the disk has been full.
         database.commit_one(Batch::new()).unwrap();
         let next = next_batch(&database);
         assert!(outcome.is_err() || next == 2, "site {site}: acknowledged and gone");
@@ -284,9 +286,9 @@ fn the_log_is_truncated_purged_and_goes_on() {
     assert_eq!(database.log_bounds().unwrap(), Some((4, 8)));
     assert_eq!(database.purged().unwrap(), Some((3, log_id.clone())));
     assert_eq!(database.event_bounds().unwrap(), Some((2, 4)));
-    // Purge all entries up to index 50, although the log ends earlier. A node does this after it
-    // has received a snapshot that is newer than its log. After the purge, the next record must
-    // have the index 51.
+    // Purge all entries up to index 50, although the log ends earlier. On a real node, the purge
+    // index can lie past the last log entry, because an installed snapshot can be ahead of the log.
+    // The next record to be appended must directly follow the purged range, at index 51.
     database.commit_one(Batch::new().with(Op::PurgeLogThrough { index: 50, log_id })).unwrap();
     assert_eq!(database.log_bounds().unwrap(), None);
     let put = |after, index| {

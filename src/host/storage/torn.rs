@@ -1,8 +1,8 @@
-//! A simulated disk for tests, which can tear writes, report errors and become full.
+//! A simulated disk for use in tests. The disk can tear writes, report errors and fill up.
 //!
-//! At a power cut, each sector that was written since the last sync is randomly kept or lost. A
-//! renamed file can lose its new name at a power cut if the folder was not synced after the
-//! renaming. Tests choose the operation at which a fault happens.
+//! In a power cut, each sector that was written since the last sync is randomly kept or lost. A
+//! power cut can undo the renaming of a file if the folder was not synced afterwards. Tests choose
+//! the operation at which a fault happens.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,14 +34,16 @@ impl Dice {
     }
 }
 
-/// A planned fault, and how many operations still succeed before it.
+/// A scheduled disk fault. The number in each variant specifies how many operations succeed before
+/// the fault occurs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// The power fails. Every operation fails until [`TornDisk::reboot`].
+    /// The power fails. Every disk operation fails until [`TornDisk::reboot`] is called.
     PowerCut(u64),
-    /// The disk becomes full at a write or a resize, and stays full until [`TornDisk::make_room`].
+    /// The disk fills up during a write or a resize, and stays full until [`TornDisk::make_room`]
+    /// is called.
     Full(u64),
-    /// One sync fails, and the next power cut loses the unsynced data.
+    /// Makes a single fsync fail. The unsynced data can then be lost in the next power cut.
     Sync(u64),
 }
 
@@ -109,7 +111,7 @@ impl Write {
 }
 
 impl State {
-    /// Counts one operation, and returns an error if a fault is planned for it.
+    /// Counts one disk operation, and returns an error if a fault is scheduled for that operation.
     fn step(&mut self, writes: bool, syncs: bool) -> io::Result<()> {
         let dark = || io::Error::other("power was cut");
         if self.dark {
@@ -157,7 +159,7 @@ impl TornDisk {
         self.with(|state| state.fault = Some(fault));
     }
 
-    /// Removes the planned fault. Returns true if the fault has not happened.
+    /// Cancels the scheduled disk fault. Returns true if there was a pending fault to cancel.
     pub(crate) fn disarm(&self) -> bool {
         self.with(|state| state.fault.take().is_some())
     }
@@ -179,8 +181,7 @@ impl TornDisk {
         self.with(|state| state.dark = true);
     }
 
-    /// Randomly keeps or loses each sector that was not synced, and switches the power of the disk
-    /// on again.
+    /// Randomly keeps or discards each unsynced sector, and then powers the disk on again.
     pub(crate) fn reboot(&self, dice: &mut Dice) {
         self.with(|state| {
             for inode in &mut state.inodes {
@@ -198,8 +199,8 @@ impl TornDisk {
         });
     }
 
-    /// Flips one bit in each place of the file that contains `needle`, and returns the number of
-    /// these places.
+    /// Flips one bit in every occurrence of the byte string `needle` in the file, and returns the
+    /// number of occurrences.
     pub(crate) fn rot(&self, needle: &[u8]) -> usize {
         self.with(|state| {
             let bytes = &mut state.inodes[state.names[FINAL]].seen;

@@ -1,9 +1,9 @@
-//! Encodes and decodes the log entries, votes, log ids, members and snapshot descriptions on the
-//! disk.
+//! Encodes and decodes the Raft data on disk: log entries, votes, log ids, memberships and snapshot
+//! metadata.
 //!
-//! Each encoding consists of one version byte and CBOR with numbered fields. A field number is
-//! never reused for another field. A record with an unknown version or variant causes an error. A
-//! node that finds an unknown record stops, and never skips the record.
+//! Each record starts with a version byte. The rest of the record is CBOR, in which fields are
+//! identified by number. A field number is never reused for another field. A record with an unknown
+//! version or variant causes an error. The node then stops instead of skipping the record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,7 @@ pub(crate) enum CodecError {
     /// The record was written by a newer version.
     #[error("encoding version {0} is not known here: upgrade this node")]
     Version(u8),
-    /// The content of the record contradicts the rules for its encoding.
+    /// The record is malformed.
     #[error("not a {what}: {text}")]
     Content { what: &'static str, text: String },
 }
@@ -60,8 +60,8 @@ enum BodyForm<'a> {
     Members(#[n(0)] MembersForm),
 }
 
-/// The members of the Raft group after a certain log entry, as they are encoded on disk and in
-/// messages to other nodes.
+/// The serialized form of a Raft membership configuration, used both on disk and in messages to
+/// other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct MembersForm {
     /// The sets of voters: usually one, but two during a change of the voters (joint consensus).
@@ -72,7 +72,7 @@ pub(crate) struct MembersForm {
     all: BTreeSet<u64>,
 }
 
-/// A Raft vote, as it is encoded on disk and in messages to other nodes.
+/// The serialized form of a Raft vote, used both on disk and in messages to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Ballot {
     #[n(0)]
@@ -83,7 +83,7 @@ pub(crate) struct Ballot {
     committed: bool,
 }
 
-/// The id of a log entry, as it is encoded on disk and in messages to other nodes.
+/// The serialized form of a log entry's id, used both on disk and in messages to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Position {
     #[n(0)]
@@ -108,12 +108,13 @@ struct SnapshotForm {
     members: MembersForm,
 }
 
-/// Describes a stored snapshot: its number of pieces, and the log entries that it includes.
+/// The metadata of a stored snapshot: its number of chunks, and the last log entry that it
+/// includes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SnapshotRecord {
     pub(crate) generation: u64,
     pub(crate) chunks: u32,
-    /// Total size of all pieces of the snapshot in bytes.
+    /// Total size of all chunks of the snapshot in bytes.
     pub(crate) bytes: u64,
     pub(crate) meta: SnapshotMeta,
 }
@@ -133,7 +134,7 @@ pub(crate) fn decode_entry(index: u64, record: &Bytes) -> Result<RaftEntry, Code
     let form: EntryForm<'_> = decode("log entry", record)?;
     let payload = match form.body {
         BodyForm::Blank => EntryPayload::Blank,
-        // The command refers to the bytes of the record, so the bytes are not copied.
+        // Avoid a copy: the payload shares the record's buffer.
         BodyForm::Command(bytes) => EntryPayload::Normal(Payload(record.slice_ref(bytes))),
         BodyForm::Members(members) => EntryPayload::Membership(members.build()?),
     };
@@ -160,7 +161,7 @@ pub(crate) fn decode_log_id(record: &[u8]) -> Result<LogId, CodecError> {
     decode::<Position>("log id", record).map(Position::build)
 }
 
-/// Encodes the description of a snapshot.
+/// Encodes a snapshot's metadata.
 pub(crate) fn encode_snapshot(snapshot: &SnapshotRecord) -> Bytes {
     let members = &snapshot.meta.last_membership;
     encode(&SnapshotForm {
@@ -173,7 +174,7 @@ pub(crate) fn encode_snapshot(snapshot: &SnapshotRecord) -> Bytes {
     })
 }
 
-/// Decodes the description of a snapshot.
+/// Decodes a snapshot's metadata.
 pub(crate) fn decode_snapshot(record: &[u8]) -> Result<SnapshotRecord, CodecError> {
     let form: SnapshotForm = decode("snapshot description", record)?;
     let members_at = form.members_at.map(Position::build);
@@ -189,7 +190,8 @@ pub(crate) fn decode_snapshot(record: &[u8]) -> Result<SnapshotRecord, CodecErro
 }
 
 impl Ballot {
-    /// Creates a node's vote for itself, before any other node has agreed.
+    /// Creates the vote that candidate `node` casts for itself in `term`. No quorum has confirmed
+    /// the vote yet.
     pub(crate) const fn in_term(term: u64, node: u64) -> Self {
         Self { term, node, committed: false }
     }
@@ -292,7 +294,7 @@ mod tests {
     }
 
     /// Checks that the encodings on disk have not changed. Do not change the expected bytes of this
-    /// test. To change an encoding, raise its version.
+    /// test. If the on-disk format must change, increment the `VERSION` constant.
     #[test]
     fn the_bytes_stay_as_they_are() {
         let command = entry(EntryPayload::Normal(Payload(Bytes::from_static(b"ab"))));
@@ -317,7 +319,7 @@ mod tests {
         }
         // The record contains an unknown kind of log entry.
         assert!(read(&[1, 0x82, 7, 0x82, 9, 0x80]).is_err());
-        // The record says that its command is longer than the record itself.
+        // The command's length prefix exceeds the size of the record.
         assert!(
             read(&[1, 0x82, 7, 0x82, 1, 0x81, 0x5B, 0x7F, 255, 255, 255, 255, 255, 255, 255])
                 .is_err()

@@ -1,9 +1,9 @@
-//! Defines the types with which this crate uses openraft.
+//! Defines the types that configure openraft for this crate.
 //!
-//! The cluster uses standard Raft with one leader per term (`leader_id_std`). openraft does not
-//! know the addresses of the members (`Node = ()`). The replicated state contains the addresses of
-//! the members. If Raft also managed the addresses, a change of addresses could lead to two
-//! separate quorums.
+//! The cluster uses standard Raft with one leader per term (`leader_id_std`). Tern does not give
+//! the members' addresses to openraft (`Node = ()`). Tern keeps the addresses in its own replicated
+//! state instead. In openraft, a wrong address update can make one node count as two members, which
+//! could produce two separate quorums.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -18,14 +18,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::runtime::OnceTx;
 
-/// A command in the log, as bytes that only the state machine decodes.
+/// A command in the Raft log, as opaque bytes that only the state machine decodes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Payload(
     /// The encoded command.
     pub Bytes,
 );
 
-// Never print the bytes of a command, because they contain data of users.
+// Never print the bytes of a command, because they contain user data.
 impl fmt::Debug for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.0.len())
@@ -38,8 +38,8 @@ impl fmt::Display for Payload {
     }
 }
 
-// The serde traits exist only because openraft requires them. Disk and messages use the encoding in
-// `codec`.
+// The serde traits are implemented only because openraft requires them. Storage and peer messages
+// use the encoding in the `codec` module rather than serde.
 impl Serialize for Payload {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.0[..].serialize(serializer)
@@ -52,8 +52,8 @@ impl<'de> Deserialize<'de> for Payload {
     }
 }
 
-/// Tells openraft which types to use on the runtime `R`. openraft needs only the type itself, so no
-/// code creates a value of it.
+/// Tern's type configuration for openraft. The parameter `R` is the async runtime. This is a marker
+/// type, so no code needs to create a value of it.
 pub struct TypeConfig<R>(PhantomData<fn() -> R>);
 
 impl<R: AsyncRuntime> RaftTypeConfig for TypeConfig<R> {
@@ -78,22 +78,23 @@ impl<R: AsyncRuntime> RaftTypeConfig for TypeConfig<R> {
     type ErrorSource = BoxedErrorSource;
 }
 
-/// Identifies a leader that a quorum has elected. In standard Raft, the term alone identifies the
-/// leader.
+/// Identifies a leader that a quorum has elected. In standard Raft, the term is enough to identify
+/// the leader.
 pub(crate) type CommittedLeaderId = <leader_id_std::LeaderId<u64, u64> as RaftLeaderId>::Committed;
 /// Position of a log entry: its term and its index.
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId>;
-/// A vote that a node has given in an election.
+/// A vote that a node has cast in an election.
 pub(crate) type VoteGiven = Vote<leader_id_std::LeaderId<u64, u64>>;
-/// The members of the Raft group after a certain log entry.
+/// The membership of the Raft group as of a particular log entry.
 pub(crate) type Members = openraft::StoredMembership<CommittedLeaderId, u64, ()>;
-/// Describes a snapshot: the last log entry that it includes, and the members after that entry.
+/// A snapshot's metadata: the last log entry included in the snapshot, and the membership as of
+/// that entry.
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, ()>;
 /// A log entry, in openraft's form.
 pub(crate) type RaftEntry = openraft::Entry<CommittedLeaderId, EntryPayload<Payload, u64, ()>>;
 
-/// Passes openraft's answer to the proposer. If the proposer no longer waits for the answer, the
-/// answer is dropped without an error.
+/// Passes the result of a proposal from openraft to the task that submitted the proposal. If the
+/// submitting task is no longer waiting, the result is silently dropped.
 pub struct Responder<R: AsyncRuntime, T: Send>(OnceTx<R, T>);
 
 impl<R: AsyncRuntime, T: Send> Responder<R, T> {
@@ -112,7 +113,8 @@ where
     }
 }
 
-// The traits are implemented by hand, because a derive would also require them for `R`.
+// The following traits are implemented by hand, because deriving them would require `R` to
+// implement them too.
 impl<R> fmt::Debug for TypeConfig<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("TypeConfig")

@@ -1,8 +1,9 @@
-//! Makes one attempt to connect a link.
+//! Makes one attempt to connect a peer link.
 //!
-//! The link tries all known addresses of the other node, and all IP addresses of each host name.
-//! The attempt ends when the expected node answers. If another node answers, its greeting contains
-//! the identity of that node. The link to that node thus learns the new address.
+//! The link tries every known address of the peer, and every IP address that each host name
+//! resolves to. The attempt succeeds as soon as the expected node responds. An outdated address
+//! might now belong to a different node. That node identifies itself in its `Hello` message. If
+//! node C answers a connection meant for node B, this node records the address as a way to reach C.
 
 use std::net::SocketAddr;
 use std::sync::PoisonError;
@@ -17,24 +18,26 @@ use crate::net::{Stream, Writer};
 use crate::runtime::AsyncRuntime;
 use crate::world::{StreamOf, World};
 
-/// The error for a former member of this cluster that now belongs to another cluster.
+/// The error message used when the remote node is a former member and now belongs to another
+/// cluster.
 const ANOTHER_CLUSTER: &str = "that node belongs to another cluster by now";
-/// The error for a member that takes no part in Raft, because it may have lost confirmed data.
+/// The error message used when the remote member reports that its data folder might be outdated. A
+/// member with a possibly outdated data folder does not take part in Raft.
 const WAITS: &str = "that node runs on a copied or older data folder and does not take part yet: \
                      its own log says what it waits for";
 
-/// The reason why an attempt to connect has failed.
+/// The reason why a connection attempt failed.
 pub(super) enum Failure {
-    /// The other node says that this node was removed from the cluster.
+    /// The peer reports that this node has been removed from the cluster.
     Removed,
     Missed(Miss),
 }
 
-/// An attempt to connect to an address that has not reached the expected node.
+/// The details of a connection attempt that failed to reach the expected node.
 pub(super) struct Miss {
     pub(super) address: String,
     pub(super) why: String,
-    /// Whether a node or another program has accepted the connection.
+    /// Whether anything accepted the TCP connection, be it a Tern node or another program.
     pub(super) answered: bool,
 }
 
@@ -49,8 +52,8 @@ fn refusal(address: &str, why: &dyn core::fmt::Display) -> Failure {
 }
 
 impl Whom {
-    /// Returns whether the node logs this failure. If a member does not answer, only the module
-    /// `absence` logs the failure.
+    /// Returns whether this connection failure should be logged. An unresponsive member is not
+    /// logged here, because the `absence` module logs that case.
     pub(super) fn is_noted(self, miss: &Miss) -> bool {
         match self {
             Self::Anybody | Self::Node(_) => true,
@@ -59,16 +62,17 @@ impl Whom {
         }
     }
 
-    /// Returns whether the link refuses nodes of other clusters.
+    /// Returns whether the link rejects nodes that belong to other clusters.
     fn is_fellow(self) -> bool {
         matches!(self, Self::Member(..) | Self::Fellow)
     }
 }
 
 impl<W: World> Shared<W> {
-    /// Tries all addresses until the expected node answers.
+    /// Tries each of the peer's addresses until the expected node responds.
     ///
-    /// * Errors: the reason of the last failure. A refusal takes precedence over a missing answer.
+    /// * Errors: all connection attempts failed. The error describes one of the failures. If some
+    ///   addresses rejected this node and others did not respond, the last rejection is reported.
     pub(super) async fn connect(&self) -> Result<(Connection<W>, Hello), Failure> {
         let addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut missed = None;
@@ -105,15 +109,17 @@ impl<W: World> Shared<W> {
         if places.is_empty() { Err(silence(address, &"no such host")) } else { Ok(places) }
     }
 
-    /// Connects to an IP address, and carries out the handshake and the greeting.
+    /// Connects to an IP address, performs the Noise handshake, and then exchanges `Hello`
+    /// messages.
     ///
-    /// * `at`: the address as text, for errors and for the address book.
+    /// * `at`: the address as a string. The string appears in error messages, and is recorded as
+    ///   the responding node's address.
     async fn reach(&self, place: SocketAddr, at: &str) -> Result<(Connection<W>, Hello), Failure> {
         let stream = self.peers.world().connect(place).await;
         self.greet(stream.map_err(|error| silence(at, &error))?, at).await
     }
 
-    /// Carries out the handshake and the greeting on a new connection.
+    /// Performs the Noise handshake on a new connection, and then exchanges `Hello` messages.
     async fn greet(
         &self,
         stream: StreamOf<W>,
@@ -127,7 +133,9 @@ impl<W: World> Shared<W> {
             noise::initiate(reader, &mut writer, &credentials).await.map_err(noise)?
         };
         let Channel { mut sealer, mut opener, peer, .. } = channel;
-        // Greet even an unexpected node, because its greeting contains its current address.
+        // Exchange `Hello` messages even if the peer's identity key is not the expected key. The
+        // dialled address might now belong to a different cluster member. The `Hello` response then
+        // tells this node which member has moved to that address.
         let is_meant = self.whom.key().is_none_or(|expected| expected == peer);
         let greeting = self.greetings.fetch_add(1, Ordering::Relaxed);
         let to = self.whom.raft_id().filter(|_| is_meant);

@@ -1,5 +1,5 @@
-//! Tests how snapshots are sent between nodes, with lost answers, two senders, full disks and power
-//! cuts.
+//! Tests snapshot transfers between nodes under lost responses, competing senders, full disks and
+//! power cuts.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -13,8 +13,8 @@ use crate::message::raft::types::SnapshotMeta;
 use crate::message::raft::{Ballot, SnapshotOpening};
 use crate::peer::link::AskError;
 
-/// Connects the nodes of a test inside one process. The connection between these nodes can lose
-/// answers to pieces of a snapshot.
+/// An in-process mock network that connects the nodes of a test. The mock network can drop the
+/// acknowledgements of selected snapshot chunks.
 #[derive(Clone, Default)]
 struct Hall {
     nodes: Arc<Mutex<BTreeMap<u64, Tapes>>>,
@@ -110,7 +110,8 @@ fn a_member_gets_a_snapshot_in_pieces_although_answers_are_lost() {
         assert!((350..500).contains(&sent), "{sent}: no piece but those lost was sent again");
         assert!(hall.farthest.load(Ordering::Relaxed) > 300, "progress is shown");
         assert_eq!(late.status().receiving, None);
-        // The leader might still wait for the answer to the last piece.
+        // The leader might still be waiting for the follower to acknowledge the last snapshot
+        // chunk.
         while !leader.composition().sending.is_empty() {
             assert!(Instant::now() < deadline, "the leader never learns that all has arrived");
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -145,8 +146,8 @@ fn a_snapshot_built_here_spares_the_pieces_of_one_that_is_coming() {
         until(&node, |health| health.snapshot.is_some()).await;
         assert!(disk.database().snapshot_chunk(transfer, 0).unwrap().is_some());
         assert_eq!(node.status().receiving, Some(Transfer { done: 1, pieces: 3 }));
-        // The sender abandons the first transfer. The pieces of an abandoned transfer are removed
-        // when the next snapshot becomes current.
+        // Starting a second snapshot transfer abandons the first transfer. The node must delete the
+        // abandoned chunks the next time it takes a snapshot of its own.
         begin(&node, opening(101, 1_000, 3)).await;
         propose(&node, 20..25).await;
         let last = node.status().snapshot;
@@ -191,7 +192,8 @@ fn a_piece_that_comes_twice_counts_once_and_none_is_left_out() {
         assert_eq!(piece(&node, transfer, 2).await, Answer::Yes);
         assert!(is_refused(&piece(&node, transfer, 3).await), "there are three");
         assert_eq!(node.status().receiving, Some(Transfer { done: 3, pieces: 3 }));
-        // If a piece is lost after the transfer, the snapshot never becomes current.
+        // Simulate data loss by deleting the received chunks just before the transfer completes.
+        // The node must then refuse to install the snapshot.
         let keep = Op::DropSnapshotsExcept { keep: vec![] };
         disk.database().commit_one(Batch::new().with(keep)).unwrap();
         assert!(is_refused(&node.answer(Ask::SnapshotEnd { transfer }).await.unwrap()));
