@@ -1,8 +1,8 @@
-//! Reads the downlinks that applications publish on the MQTT topic
+//! Parses the downlink commands that applications publish on the MQTT topic
 //! `application/{id}/device/{dev_eui}/command/down`.
 //!
-//! The payload of a downlink command is JSON. The JSON has the fields of `DownlinkCommand` in
-//! ChirpStack's `integration.proto`, written according to protobuf's JSON mapping.
+//! The payload of a downlink command is JSON. The JSON object has the fields of `DownlinkCommand`
+//! from ChirpStack's `integration.proto`, encoded with protobuf's JSON mapping.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -13,19 +13,19 @@ use store::Id;
 use crate::strict_json::{self, JsonError};
 use crate::{reading, tolerant_json};
 
-/// Maximum length of the payload of the MQTT message in bytes. The limit is far above the size of a
-/// command with 242 data bytes in base64.
+/// Maximum size of a downlink command's MQTT payload, in bytes. A normal downlink command is far
+/// smaller than 16 KiB, even with the maximum of 242 data bytes in base64.
 pub const COMMAND_BYTES_MAX: usize = 16 * 1024;
 /// Maximum nesting depth of the JSON in a downlink command.
 const DEPTH_MAX: usize = 16;
-/// Maximum length of the application payload of a downlink in bytes. No region allows a longer
-/// application payload at any data rate (N in the regional parameters).
+/// Maximum length of a downlink's application payload, in bytes. This limit is called `N` in the
+/// LoRaWAN Regional Parameters. N never exceeds 242 bytes, in any region or at any data rate.
 const DATA_BYTES_MAX: usize = 242;
 
 /// A downlink that an application has published over MQTT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DownCommand {
-    /// The device that the MQTT topic names.
+    /// The DevEUI from the MQTT topic.
     pub dev_eui: DevEui,
     /// Identifier of the downlink; `None` if the application has not chosen one.
     pub id: Option<Id>,
@@ -33,38 +33,39 @@ pub struct DownCommand {
     pub confirmed: bool,
     /// FPort of the downlink, 1..=223.
     pub f_port: u8,
-    /// The application payload, which is not encrypted yet.
+    /// The application payload, in plaintext.
     pub data: Bytes,
-    /// Time after which the server no longer sends the downlink.
+    /// The time after which the downlink expires and is no longer sent.
     pub expires_at: Option<WallTime>,
 }
 
-/// The reason why a downlink command is refused.
+/// The reason why a downlink command was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DownCommandError {
-    /// The payload of the message is not JSON, too long, or nested too deeply.
+    /// The MQTT payload is too long, is nested too deeply, or is not valid JSON.
     #[error(transparent)]
     Json(#[from] JsonError),
-    /// The payload of the message is JSON, but not an object.
+    /// The MQTT payload is valid JSON, but is not a JSON object.
     #[error("a JSON object is needed")]
     NotAnObject,
-    /// The payload and the topic name different devices.
+    /// The DevEUI in the payload differs from the DevEUI in the topic.
     #[error("devEui `{named}` is not the device {topic} of the topic: leave it out or correct it")]
     OtherDevice {
-        /// The device that the payload names, cut to 32 characters.
+        /// The `devEui` string from the payload, truncated to 32 characters.
         named: String,
-        /// The device that the topic names.
+        /// The DevEUI from the topic.
         topic: DevEui,
     },
-    /// A field of the payload has a value that cannot be used.
+    /// A field in the payload has an invalid value.
     #[error("{field}: {why}")]
     Field {
-        /// Name of the wrong field.
+        /// Name of the invalid field.
         field: &'static str,
         /// Explains what is wrong with the value.
         why: String,
     },
-    /// The payload has the field `object`, for which the server would need a codec.
+    /// The payload uses the `object` field, which requires a payload codec. The server has no
+    /// payload codecs.
     #[error("object: this server has no payload codecs yet; give data (base64)")]
     NoCodec,
 }
@@ -82,10 +83,10 @@ impl DownCommandError {
     }
 }
 
-/// Reads the application and the device from a `command/down` topic; `None` for any other topic.
-/// The identifiers can have any spelling that the API accepts.
+/// Parses the application ID and the DevEUI from a `command/down` topic. Both identifiers can be
+/// written in any format that the API accepts.
 ///
-/// * Returns the application and the device.
+/// * Returns `None` if the topic is not a `command/down` topic.
 pub fn parse_topic(topic: &str) -> Option<(Id, DevEui)> {
     let mut parts = topic.split('/');
     let mut named = |name: &str| parts.next().filter(|part| *part == name).and(parts.next());
@@ -98,9 +99,9 @@ pub fn parse_topic(topic: &str) -> Option<(Id, DevEui)> {
     Some((application.parse().ok()?, device.parse().ok()?))
 }
 
-/// Reads a downlink command.
+/// Parses a downlink command.
 ///
-/// * `dev_eui`: the device that the topic names. If the payload also contains a DevEUI, it must be
+/// * `dev_eui`: the DevEUI from the MQTT topic. If the payload also contains a DevEUI, it must be
 ///   equal to `dev_eui`.
 /// * Errors: [`DownCommandError`].
 pub fn parse(dev_eui: DevEui, payload: &[u8]) -> Result<DownCommand, DownCommandError> {
@@ -108,8 +109,8 @@ pub fn parse(dev_eui: DevEui, payload: &[u8]) -> Result<DownCommand, DownCommand
     let Value::Object(fields) = value else {
         return Err(DownCommandError::NotAnObject);
     };
-    // The name of a field can be in camelCase or in snake_case, and an unset field can be null.
-    // Protobuf's JSON mapping demands that readers accept camelCase, snake_case and null.
+    // Field names can be in camelCase or snake_case, and `null` means that a field is unset.
+    // Protobuf's JSON mapping requires parsers to accept both naming styles, and to accept `null`.
     let get = |camel: &str, snake: &str| {
         let value = fields.get(camel).or_else(|| fields.get(snake));
         value.filter(|value| !value.is_null())
@@ -173,8 +174,8 @@ fn f_port(value: Option<&Value>) -> Result<u8, DownCommandError> {
     port.ok_or_else(|| field("fPort", "a port from 1 to 223 is needed"))
 }
 
-/// Decodes the application payload from base64. Hexadecimal payloads are not supported, because
-/// hexadecimal digits are also valid base64.
+/// Decodes the application payload from base64. Hexadecimal payloads are not supported, because a
+/// hexadecimal string can also be valid base64 and would be ambiguous.
 fn data(text: &str) -> Result<Bytes, DownCommandError> {
     let bytes = reading::base64(text).ok_or_else(|| field("data", "this is not base64"))?;
     if bytes.len() > DATA_BYTES_MAX {

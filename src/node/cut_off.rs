@@ -1,5 +1,6 @@
-//! Keeps frames on the disk while the log does not decide, and lets a node serve that has started
-//! while it is cut off.
+//! Lets a node continue to operate when the cluster has no quorum. The node buffers uplinks on disk
+//! while the cluster cannot commit them. A node that boots during a network partition starts
+//! serving without a leader.
 
 use std::collections::BTreeMap;
 
@@ -19,33 +20,42 @@ use crate::machine::{Node, Phase};
 use crate::own::Own;
 use crate::peers::PeerMessage;
 
-/// Time that a starting node waits for a leader before it serves without one.
+/// How long a booting node waits for a Raft leader before it starts serving without one.
 const ALONE_AFTER: Duration = Duration::from_secs(4);
-/// How often a node reports that none of its frames waits.
+/// Interval between a node's reports to the cluster. Each report says that the node has no uplinks
+/// left waiting to be committed. A node skips the report if the cluster has committed no uplinks
+/// since the previous report.
 const SETTLE_EVERY: Duration = Duration::from_secs(60);
-/// Beginning of the keys under which the disk has the used downlink counter values.
+/// Key prefix of the storage records that track which downlink frame counters have been used.
 const USED: &[u8] = b"fcnt-down:";
-/// Beginning of the keys under which the disk has the frames that wait for the log. The id of the
-/// cluster and the name of the frame follow. The frames thus outlive a move to another cluster.
+/// The node buffers uplinks on disk until the cluster can commit them. The storage key of each
+/// buffered uplink starts with this prefix. This prefix is followed by the cluster ID and the
+/// uplink's `FrameName`. A node loads only the records with its current cluster ID. After a move to
+/// another cluster, the node's old buffered uplinks stay on disk under the old cluster ID. The node
+/// loads these uplinks again if it rejoins the old cluster.
 pub const KEPT: &[u8] = b"held:";
-/// Version of the values on the disk.
+/// Format version of the storage records that this module writes.
 const FORMAT: u8 = 1;
 
-/// The progress of a node that starts, and of its reports to the log.
+/// The state that a node needs to boot and run without a quorum. This struct also tracks when the
+/// node should next tell the cluster that all its uplinks are committed.
 #[derive(Debug, Default)]
 pub(crate) struct CutOff {
-    /// Whether the log has decided about the start of this node.
+    /// Whether the cluster has committed the log entry that records this node's current boot.
     pub(crate) has_reported: bool,
-    /// Time at which the starting node serves without a leader.
+    /// The time at which a booting node stops waiting for a Raft leader and starts serving anyway.
     alone_at: Option<Instant>,
-    /// Time at which the node next reports that none of its frames waits.
+    /// The time of the next check for uncommitted uplinks. If the check finds none, the node
+    /// notifies the cluster.
     settle_at: Option<Instant>,
-    /// Index of the last log entry with a frame.
+    /// Index of the last Raft log entry that contained an uplink.
     last_frame: u64,
-    /// Time since which the log does not decide; `None` while it does.
+    /// The time at which this node was left without a Raft leader, or `None` while there is a
+    /// leader.
     since: Option<WallTime>,
-    /// The cluster to which the frames on the disk belong. A node that joins has no replicated
-    /// state yet, and keeps frames nevertheless.
+    /// The ID of this node's cluster, which is part of the storage key of each buffered uplink. A
+    /// joining node might have to buffer uplinks before it has received the replicated state. The
+    /// node therefore keeps its own copy of the cluster ID.
     cluster: Id,
 }
 
@@ -62,7 +72,7 @@ impl CutOff {
         alone.into_iter().chain(settle).min()
     }
 
-    /// Records that the log has decided about a frame.
+    /// Records that the Raft log entry at `index` contained an uplink.
     pub(crate) fn note_frame(&mut self, now: Instant, index: u64) {
         self.last_frame = index;
         self.settle_at.get_or_insert(now + SETTLE_EVERY);
@@ -70,17 +80,19 @@ impl CutOff {
 }
 
 impl Node {
-    /// Returns the beginnings of the keys whose cursors [`Self::recall`] needs.
+    /// Returns the key prefixes to load from storage at boot. The caller must load every record
+    /// under these key prefixes, and pass the records to [`Self::recall`].
     pub fn recalled_keys(cluster: Id) -> [Vec<u8>; 2] {
         [USED.to_vec(), [KEPT, &cluster.0].concat()]
     }
 
-    /// Restores what the node had on its disk before it started: the frames that waited for the
-    /// log, and the used downlink counter values.
+    /// Restores the state that the node saved to disk before this boot. The saved state contains
+    /// the uncommitted uplinks, and records which downlink frame counters the node has already
+    /// used.
     ///
     /// * `cluster`: the cluster to which this node belongs.
-    /// * Returns the number of values that only a newer version of Tern can read. The node leaves
-    ///   them on the disk.
+    /// * Returns the number of records that only a newer version of Tern can read. Records from a
+    ///   newer version are left untouched on disk.
     pub fn recall(
         &mut self,
         now: Now,
@@ -102,8 +114,9 @@ impl Node {
         unknown
     }
 
-    /// Writes to the disk how many values of a granted range are used. Each downlink counter of a
-    /// device has its own cursor.
+    /// Writes a device's next unused downlink frame counter to disk. The counter comes from a range
+    /// that is reserved for this node. Each of a device's downlink frame counters is stored in a
+    /// separate record.
     pub(crate) fn persist(&mut self, write: &CursorWrite) {
         let mut key = [USED, &write.dev_eui.to_be_bytes()].concat();
         key.push(match write.counter {
@@ -122,7 +135,8 @@ impl Node {
         [KEPT, &self.cut_off.cluster.0, &name.to_bytes()].concat()
     }
 
-    /// Writes a frame to the disk, and asks another node to do the same.
+    /// Writes an uncommitted uplink to disk. If `write.second` is set, this method also sends a
+    /// backup copy of the uplink to that node.
     pub(crate) fn hold(&mut self, write: &HoldWrite) {
         let HoldWrite { name, frame, keeper, second, token } = write;
         let value = [&[FORMAT][..], &keeper.0.to_be_bytes(), frame].concat();
@@ -138,7 +152,7 @@ impl Node {
         self.effects.push_back(Effect::ForgetCursor { key });
     }
 
-    /// Handles the end of the write of a frame.
+    /// Called when an uncommitted uplink has been written to disk.
     pub(crate) fn handle_held(&mut self, now: Now, token: u64) {
         if let Some((name, keeper)) = self.mac.handle_held(now, token)
             && keeper != self.node
@@ -147,8 +161,9 @@ impl Node {
         }
     }
 
-    /// Keeps a copy of a frame for another node. The other node may have applied less of the log
-    /// than this one. If the log has accepted the frame, this node needs no copy.
+    /// Stores a backup copy of an uncommitted uplink at another node's request. The requesting node
+    /// might be behind on the Raft log, and unaware that the uplink is already committed. If the
+    /// uplink is already committed, this node reports success without storing a copy.
     pub(crate) fn handle_keep(&mut self, now: Now, from: NodeId, frame: Bytes) {
         let accepted = self.accepted_name(&frame);
         if let Some(name) = accepted.or_else(|| self.mac.handle_copy(now, from, frame)) {
@@ -156,8 +171,9 @@ impl Node {
         }
     }
 
-    /// Returns the name of an encoded frame if it is the last one that the log has accepted from
-    /// its device.
+    /// Decodes an uplink, and checks whether it is the latest uplink that the cluster has committed
+    /// for its device session. Returns the uplink's identifier if the check succeeds, and `None`
+    /// otherwise.
     fn accepted_name(&self, frame: &[u8]) -> Option<FrameName> {
         let accept: AcceptUplink = minicbor::decode(frame).ok()?;
         let device = self.state.device(accept.dev_eui)?;
@@ -167,7 +183,7 @@ impl Node {
         (last == (Some(accept.f_cnt), Some(accept.digest))).then(|| FrameName::of(&accept))
     }
 
-    /// Does the work of this module that is due now.
+    /// Handles this module's expired timers.
     pub(crate) fn handle_cut_off_due(&mut self, now: Now) {
         if self.cut_off.alone_at.take_if(|at| *at <= now.instant).is_some() {
             self.start_alone(now);
@@ -177,8 +193,8 @@ impl Node {
         }
     }
 
-    /// Adds to a description of the cluster what only this node knows: since when it has had no
-    /// quorum, and which frames wait.
+    /// Completes a cluster status response with this node's local information. The method adds
+    /// statistics on buffered uplinks, and the time at which the node lost the quorum.
     #[expect(clippy::wildcard_enum_match_arm, reason = "one answer describes the cluster")]
     pub fn completed(&self, outcome: Outcome) -> Outcome {
         match outcome {
@@ -216,7 +232,9 @@ impl Node {
         }
     }
 
-    /// Logs that frames are lost. The next such line comes when twice as many are lost.
+    /// Logs a warning that uplinks were dropped because the uplink buffer is full. To avoid
+    /// flooding the log, the warning is repeated only when the total number of dropped uplinks has
+    /// doubled.
     pub(crate) fn warn_of_full_hold(&self) {
         let dropped = self.mac.kept_frames().dropped;
         if dropped.is_power_of_two() {
@@ -228,13 +246,13 @@ impl Node {
         }
     }
 
-    /// Lets the node serve although it has found no leader since its start.
+    /// Ends the wait for a Raft leader at boot, and starts serving without a leader.
     fn start_alone(&mut self, now: Now) {
         if self.phase != Phase::Starting {
             return;
         }
         if !self.state.member(self.node).is_some_and(store::Member::is_live) {
-            // The node may still read its log.
+            // The node might still be replaying its Raft log, so check again later.
             self.cut_off.alone_at = Some(now.instant + ALONE_AFTER);
             return;
         }
@@ -245,8 +263,10 @@ impl Node {
         self.serve();
     }
 
-    /// Reports to the log that none of this node's frames waits, so that the log can forget the
-    /// gaps in the frame counters.
+    /// Reports to the cluster that this node has no uncommitted uplinks left. The replicated state
+    /// remembers gaps in each device's uplink frame counters, so that it can accept late uplinks.
+    /// After every node has reported that all its uplinks are committed, no late uplink can arrive.
+    /// The cluster can then forget the gaps in the frame counters.
     fn report_settled(&mut self, now: Now) {
         let index = self.state.applied_index();
         let reported = self.state.member(self.node).and_then(|member| member.settled);
@@ -263,16 +283,17 @@ impl Node {
     }
 }
 
-/// A value that was on the disk before the node started.
+/// The decoded form of one record that the node reads from its disk at boot.
 #[derive(Debug, PartialEq, Eq)]
 enum Recalled {
-    /// The used downlink counter values of a device.
+    /// Records which of a device's downlink frame counters have been used.
     Used(DevEui, UsedBefore),
-    /// The node that proposes the frame first, and the frame.
+    /// An uplink that was buffered on disk. Two nodes can each hold a copy of the same uplink. The
+    /// `NodeId` identifies the node that is primarily responsible for proposing the uplink.
     Frame(NodeId, Bytes),
-    /// The node does not need the value.
+    /// The record is unusable, for example because it is truncated, so the node ignores it.
     Nothing,
-    /// A newer version of Tern has written the value.
+    /// A record that was written by a newer version of Tern.
     Unknown,
 }
 
@@ -293,26 +314,31 @@ fn read(key: &[u8], value: &Bytes) -> Recalled {
     }
 }
 
-/// Reads a frame that waits on the disk for the log.
+/// Decodes an uncommitted uplink that was buffered on disk.
 ///
-/// * `key` and `value`: a cursor on the disk.
-/// * Returns the node that proposes the frame first, and the frame; `None` for any other cursor.
+/// * `key` and `value`: a key-value record from the node's local storage.
+/// * Returns the uplink, and the ID of the node that should propose it to the cluster. Any other
+///   node holds only a backup copy of the uplink, and proposes the uplink only if the responsible
+///   node fails to do so. Returns `None` if the record is not a buffered uplink.
 #[must_use]
 pub fn kept_frame(key: &[u8], value: &Bytes) -> Option<(NodeId, AcceptUplink)> {
     let Recalled::Frame(keeper, frame) = read(key, value) else { return None };
     Some((keeper, minicbor::decode(&frame).ok()?))
 }
 
-/// Returns the name of the waiting frame that the disk has under this key; `None` for the key of
-/// any other cursor.
+/// Extracts the identifier of a buffered uplink from its storage key. Returns `None` if the key
+/// belongs to another kind of record.
 #[must_use]
 pub fn kept_name(key: &[u8]) -> Option<FrameName> {
     FrameName::from_bytes(key.strip_prefix(KEPT)?.get(size_of::<Id>()..)?)
 }
 
-/// Reads the used counter values of one device; `None` for the second counter of LoRaWAN 1.1.
+/// Decodes a storage record that holds a device's next unused downlink frame counter. This function
+/// restores only the network downlink counter. The function returns `None` if the storage record is
+/// for AFCntDown, the LoRaWAN 1.1 application downlink counter.
 ///
-/// * `device`: the DevEUI, and a letter for the counter.
+/// * `device`: the storage key without its prefix. The `device` bytes are the DevEUI followed by
+///   one letter: `n` for NFCntDown or `a` for AFCntDown.
 fn used_of(device: &[u8], value: &[u8]) -> Option<(DevEui, UsedBefore)> {
     let dev_eui = device.strip_suffix(b"n")?.try_into().ok().map(DevEui::from_be_bytes)?;
     let number = |at: usize| {

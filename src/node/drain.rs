@@ -1,20 +1,27 @@
-//! Takes a node out of service without losing anything that the node has acknowledged.
+//! Gracefully takes a node out of service (*drains* it), without losing anything that the node has
+//! acknowledged.
 //!
-//! A node *drains* when an operator requests it, or before its process stops. From the first moment
-//! on, the node reports to load balancers and other nodes that it does not serve. Before a stop,
-//! the node goes through these steps:
+//! A node goes out of service either at an operator's request or before its process exits. As soon
+//! as a drain begins, the node tells load balancers and the other nodes that it is out of service.
+//! A graceful shutdown has three steps:
 //!
-//! 1. *Moving*: the node waits until its gateways have sent a PULL_DATA to another node. Until
-//!    then, the node accepts their frames and sends them the downlinks of all nodes. If no other
-//!    node serves, this step is skipped.
-//! 2. *Finishing*: the node accepts no frames from gateways, and sends no acknowledgements. The
-//!    node waits until the log has decided all accepted frames and their answers were sent.
-//! 3. *Parting*: the node disconnects its MQTT clients. If another node serves, the clients can
-//!    connect to that node immediately, so the node disconnects them earlier.
+//! 1. `Step::Moving`: the draining node waits until its gateways have connected to other nodes. A
+//!    gateway is considered connected to another node as soon as that node receives a PULL_DATA
+//!    from it. While waiting, the draining node keeps accepting uplinks from its gateways. It also
+//!    keeps relaying downlinks to its gateways, including downlinks from other nodes. If no other
+//!    node is available to take over the gateways, the draining node does not wait for them to
+//!    move.
+//! 2. `Step::Finishing`: the node finishes processing its pending uplinks. It no longer accepts
+//!    uplinks from gateways or acknowledges gateway packets. The node waits until every uplink that
+//!    it has accepted is committed and any resulting downlink is sent.
+//! 3. `Step::Parting`: as the last step of the shutdown, the node disconnects its MQTT clients. If
+//!    another node can take the MQTT clients immediately, the draining node disconnects them in an
+//!    earlier step.
 //!
-//! Each step has a time limit, because a node without a quorum could never finish its frames.
-//! During a drain for an operator, the node stays in the first step until the operator ends the
-//! drain.
+//! Each shutdown step has a time limit, because a node without a quorum would otherwise wait
+//! forever for its uplinks to be committed. An operator can also take a node out of service without
+//! shutting it down. The node then stays in `Step::Moving` until the operator puts it back into
+//! service.
 
 use clock::{Duration, Instant, Now};
 use gateway::{Acknowledging, KnownGateway};
@@ -26,25 +33,29 @@ use crate::effect::Effect;
 use crate::machine::{Node, Phase};
 
 /// Time limit for the gateways to switch to another node. A load balancer needs a few seconds to
-/// notice that a node does not serve. A packet forwarder sends a PULL_DATA every 5 to 10 s.
+/// notice that a node is out of service. A packet forwarder sends a PULL_DATA every 5 to 10 s.
 const MOVING_MAX: Duration = Duration::from_secs(15);
-/// Time after which load balancers have noticed that this node does not serve. They check the
-/// health of a node every few seconds, and pass frames to this node until then.
+/// The assumed time until load balancers notice that this node is out of service. A load balancer
+/// checks a node's health only every few seconds, and keeps forwarding gateway traffic to the node
+/// until a check fails.
 const BALANCER_NOTICES: Duration = Duration::from_secs(5);
-/// Time limit for the log to decide all accepted frames, and for the gateways to send the answers.
+/// The maximum time that a node spends committing its remaining uplinks and sending their downlinks
+/// before it shuts down.
 const FINISHING_MAX: Duration = Duration::from_secs(5);
-/// Time limit for the MQTT clients to receive their last bytes.
+/// Time limit during shutdown for flushing the remaining output to MQTT clients.
 const PARTING_MAX: Duration = Duration::from_secs(3);
-/// Time limit for an MQTT client to acknowledge its messages before the node disconnects it.
+/// How long a draining node waits for an MQTT client's in-flight messages to be acknowledged before
+/// it disconnects the client.
 const IN_FLIGHT_MAX: Duration = Duration::from_secs(1);
 /// A gateway that has sent no PULL_DATA for this long is probably switched off.
 const GATEWAY_SILENT: Duration = Duration::from_secs(30);
-/// How often the node checks whether its gateways have switched to another node.
+/// How often a draining node checks whether its gateways have switched to another node.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// How often the node checks whether all frames are finished or all clients are disconnected.
+/// How often a node that is shutting down checks its progress during `Step::Finishing` and
+/// `Step::Parting`.
 const LOOK_OFTEN: Duration = Duration::from_millis(20);
 
-/// A step of the drain, as described at the top of this module.
+/// A step in draining a node. The module documentation describes the steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Moving,
@@ -53,58 +64,63 @@ enum Step {
     Over,
 }
 
-/// The progress of a node's drain.
+/// Tracks the progress of taking a node out of service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Drain {
     step: Step,
-    /// Whether the process ends after the drain.
+    /// Whether the process exits when the drain is complete.
     ends: bool,
-    /// Time at which the node began to drain.
+    /// Time at which the node was taken out of service.
     began: Instant,
-    /// Time at which the current step began.
+    /// Time at which the node entered its current `Step`.
     since: Instant,
-    /// Time at which the node first disconnected clients.
+    /// Time at which the node began to disconnect its MQTT clients.
     parting_since: Option<Instant>,
-    /// Time at which the node next checks whether the current step has ended.
+    /// Time of the next check on whether the node can advance to the next `Step`.
     look_at: Instant,
 }
 
 impl Drain {
-    /// Starts a drain in its first step.
+    /// Creates the state for a node that begins to drain at `now`.
     ///
-    /// * `has_served`: whether the node has served until now. If not, the drain skips the first
-    ///   step, because no gateway uses the node.
+    /// * `has_served`: whether the node was in service when the drain began. A node that was not
+    ///   serving has no gateways to wait for, so it skips `Step::Moving`.
     const fn new(now: Instant, has_served: bool) -> Self {
         let step = if has_served { Step::Moving } else { Step::Finishing };
         let (began, since, look_at) = (now, now, now);
         Self { step, ends: false, began, since, parting_since: None, look_at }
     }
 
-    /// Returns whether the node accepts frames from its gateways.
+    /// Returns whether the draining node still accepts uplinks directly from gateways.
     pub(crate) fn takes_frames(&self) -> bool {
         self.step == Step::Moving
     }
 
-    /// Returns whether the node accepts frames that other nodes forward. The other nodes stop
-    /// forwarding new frames when they learn that this node drains.
+    /// Returns whether the draining node still accepts uplinks that are forwarded by other nodes.
+    /// The other nodes stop forwarding new uplinks when they learn that this node is going out of
+    /// service.
     pub(crate) fn takes_over_frames(&self) -> bool {
         self.step != Step::Over
     }
 
-    /// Returns whether the process ends after the drain.
+    /// Returns whether the node is shutting down, rather than just being taken out of service.
     pub(crate) const fn is_end(&self) -> bool {
         self.ends
     }
 
-    /// Returns the time at which the node must check again whether the current step has ended.
+    /// Returns the time at which the node must next check whether the current drain step is
+    /// complete.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         (self.step != Step::Over).then_some(self.look_at)
     }
 
-    /// Begins the next step if the current step is finished or has reached its time limit.
+    /// Advances the graceful shutdown to its next step, if the current step is complete or has
+    /// timed out.
     ///
-    /// * `is_held`: whether the current step still has unfinished work.
-    /// * Returns the new step, if one has begun.
+    /// * `is_held`: true if the shutdown is being held up by unfinished work, such as an
+    ///   uncommitted uplink.
+    /// * Returns the `Step` that the node has just entered, or `None` if the node stays in its
+    ///   current step.
     fn advance(&mut self, now: Instant, is_held: bool) -> Option<Step> {
         let (next, limit) = match self.step {
             Step::Moving if self.ends => (Step::Finishing, MOVING_MAX),
@@ -119,11 +135,12 @@ impl Drain {
         Some(next)
     }
 
-    /// Decides whether the node disconnects its MQTT clients now.
+    /// Decides whether the draining node should disconnect its MQTT clients now.
     ///
-    /// * `elsewhere`: whether another node serves.
-    /// * Returns whether the node also disconnects clients with messages in flight. Returns `None`
-    ///   if all clients stay connected.
+    /// * `elsewhere`: true if the clients can reconnect to another node.
+    /// * Returns `Some(true)` to disconnect all clients, or `Some(false)` to disconnect only the
+    ///   clients that have no messages in flight. Returns `None` if no client should be
+    ///   disconnected yet.
     fn parts(&mut self, now: Instant, elsewhere: bool) -> Option<bool> {
         if !elsewhere && self.step != Step::Parting {
             return None;
@@ -139,10 +156,10 @@ impl Drain {
 }
 
 impl Node {
-    /// Starts the drain of this node.
+    /// Begins to take this node out of service gracefully.
     ///
-    /// * `ends`: whether the process ends after the drain. [`Effect::Drained`] reports when the
-    ///   process can end.
+    /// * `ends`: whether the process exits when the drain is complete. The node emits
+    ///   [`Effect::Drained`] when it is safe for the process to exit.
     pub(crate) fn drain(&mut self, now: Now, ends: bool) {
         let mut drain = match self.phase {
             Phase::Draining(drain) => drain,
@@ -164,8 +181,8 @@ impl Node {
         self.go_on_draining(now);
     }
 
-    /// Lets the node serve again after a drain for an operator. If its process is about to end, the
-    /// node continues to drain.
+    /// Cancels a drain that an operator requested, and puts the node back into service. Does
+    /// nothing if the node is draining in order to shut down.
     pub(crate) fn end_drain(&mut self) {
         if let Phase::Draining(Drain { ends: false, .. }) = self.phase {
             tracing::info!("this node serves again");
@@ -173,7 +190,7 @@ impl Node {
         }
     }
 
-    /// Continues the drain if it is time to check the current step.
+    /// Handles the periodic timer that runs while the node is being taken out of service.
     pub(crate) fn handle_drain_due(&mut self, now: Now) {
         if let Phase::Draining(drain) = self.phase
             && drain.poll_timeout().is_some_and(|at| at <= now.instant)
@@ -210,8 +227,9 @@ impl Node {
         self.phase = Phase::Draining(drain);
     }
 
-    /// Disconnects the MQTT clients that can leave now. If no other node serves, the clients stay
-    /// connected until the last step.
+    /// Disconnects the draining node's MQTT clients if it is time to do so. Clients with messages
+    /// in flight get a short grace period. If no other node is in service, the clients stay
+    /// connected until the final step of the shutdown.
     fn part(&mut self, now: Now, drain: &mut Drain) {
         let parts = drain.parts(now.instant, self.peers.has_server());
         self.broker.set_serving(parts.is_none() && !drain.ends);
@@ -220,7 +238,9 @@ impl Node {
         }
     }
 
-    /// Returns whether the current step still has unfinished work.
+    /// Returns whether unfinished work is holding up the node's graceful shutdown. Depending on the
+    /// step, the node waits for gateways to switch nodes, for uplinks to be processed, or for MQTT
+    /// clients to disconnect.
     fn is_held(&self, now: Instant, drain: &Drain) -> bool {
         match drain.step {
             Step::Moving => {
@@ -240,8 +260,9 @@ impl Node {
             Step::Finishing => {
                 self.mac.is_busy(now) || !self.orders.is_empty() || self.api.is_writing()
             }
-            // Without a quorum, the log cannot record which clients have disconnected. The log
-            // records this when the node starts again.
+            // Without a quorum, the clients' disconnections cannot be committed, so the node does
+            // not wait for those commits. The cluster marks the node's MQTT clients as disconnected
+            // when it learns that the node has rebooted.
             Step::Parting => {
                 self.broker.has_connections() || self.quorum && self.broker.is_writing()
             }
@@ -258,8 +279,9 @@ mod tests {
         Instant::from_millis(millis)
     }
 
-    /// Simulates the stop of a node that has unfinished work until `held_until`. Returns the time
-    /// at which each step begins. All times are in milliseconds.
+    /// Simulates a node's graceful shutdown. The simulated node is busy until the clock reaches
+    /// `held_until`. A busy node stays in each shutdown step until the step's timeout expires.
+    /// Returns the time at which each shutdown step begins. All times are in milliseconds.
     fn steps(held_until: u64) -> Vec<(u64, Step)> {
         let mut drain = Drain { ends: true, ..Drain::new(at(0), true) };
         let mut steps = Vec::new();

@@ -1,6 +1,6 @@
-//! The work that a node gives to its host. The host is the program that runs the node's state
-//! machine and does all I/O for it. The host does the work in the given order, and makes no
-//! decisions.
+//! The actions (*effects*) that a node asks its host layer to perform. The host layer is the code
+//! that drives the node's state machine and performs all of its I/O. The I/O code performs the
+//! node's requested actions in order, and makes no decisions of its own.
 
 use std::net::SocketAddr;
 
@@ -10,19 +10,20 @@ use store::{EventRow, Proposal, Reply, RequestId};
 use crate::api::{ApiError, Outcome, Question, Scan};
 use crate::input::{CallId, StreamId, Token};
 
-/// One piece of work for the host.
+/// An action that the node asks the I/O layer to perform, such as sending a datagram or writing to
+/// disk.
 #[derive(Debug)]
 pub enum Effect {
-    /// Send a datagram to a gateway. If the network does not accept the datagram, drop it.
+    /// Send a datagram to a gateway. If the datagram cannot be sent, drop it.
     SendDatagram {
-        /// Number of the socket that sends the datagram.
+        /// Index of the UDP socket to send the datagram from.
         listener: u8,
         /// Network address of the gateway.
         to: SocketAddr,
         /// Content of the datagram.
         bytes: Bytes,
     },
-    /// Write bytes to an MQTT connection. The host must keep the order of all writes to one
+    /// Write bytes to an MQTT connection. The I/O layer must preserve the order of writes on each
     /// connection.
     Write {
         /// The MQTT connection to write to.
@@ -30,11 +31,11 @@ pub enum Effect {
         /// The bytes to write.
         bytes: Bytes,
     },
-    /// Stop reading from an MQTT connection, or continue to read.
+    /// Pause or resume reading from an MQTT connection.
     PauseReading {
-        /// The MQTT connection from which the host reads.
+        /// The MQTT connection to pause or resume.
         stream: StreamId,
-        /// True to stop reading, false to continue.
+        /// True to pause reading, false to resume.
         pause: bool,
     },
     /// Finish all earlier writes to an MQTT connection, then close it.
@@ -42,132 +43,140 @@ pub enum Effect {
         /// The MQTT connection to close.
         stream: StreamId,
     },
-    /// Answer a call of the API. Each call gets exactly one answer.
+    /// Send the response to an API call. Each API call receives exactly one response.
     Reply {
-        /// The call to answer.
+        /// The API call to respond to.
         call: CallId,
-        /// The answer to the call.
+        /// The response to send.
         result: Result<Outcome, ApiError>,
     },
-    /// Answer a call of the API with [`Question::answer`]. The host must compute the answer outside
-    /// the node's main loop, because this can take long.
+    /// Compute the response to an API call by calling the [`Question::answer`] method, and send the
+    /// response to the client. Computing the response can be slow, so the I/O layer must do it
+    /// outside the node's main loop.
     Look {
-        /// The call to answer.
+        /// The API call to respond to.
         call: CallId,
-        /// The requested list operation, with all data for its answer.
+        /// The API query, such as "list devices". The query carries all the data that is needed to
+        /// compute its response.
         question: Box<Question>,
     },
-    /// Propose this command to the log. The node gets the decision in a log entry through
-    /// [`crate::Node::apply`], or a failure through [`crate::Input::ProposalFailed`].
+    /// Propose a command for the Raft log. If the command is committed, the node receives it in a
+    /// log entry through [`crate::Node::apply`]. If the proposal fails, the node receives
+    /// [`crate::Input::ProposalFailed`].
     Propose(Proposal),
-    /// Withdraw a proposal that the node no longer wants. From now on, the host must not write the
-    /// proposal into the log.
+    /// Cancel a pending Raft proposal. After the cancellation, the I/O layer must not append the
+    /// proposal to the Raft log.
     Withdraw(RequestId),
-    /// Write `value` under `key` to the table of cursors on the disk. After the fsync, report
-    /// [`crate::Input::CursorPersisted`]. The host must not reorder writes to the same key.
+    /// Write `value` under `key` in the cursor table, which is the node's local key-value store on
+    /// disk. After the fsync, the I/O layer must send [`crate::Input::CursorPersisted`] to the
+    /// node. The I/O layer must not reorder writes to the same key.
     PersistCursor {
-        /// The host returns this token in [`crate::Input::CursorPersisted`].
+        /// A request ID, which the I/O layer passes back in [`crate::Input::CursorPersisted`].
         token: Token,
-        /// The key of the cursor.
+        /// The key of the record to write.
         key: Vec<u8>,
-        /// The value of the cursor.
+        /// The value of the record to write.
         value: Vec<u8>,
     },
-    /// Delete a cursor from the disk. The deletion need not be durable at once.
+    /// Delete a record from the node's local key-value store on disk. The deletion does not have to
+    /// be made durable immediately.
     ForgetCursor {
-        /// The key of the cursor.
+        /// The key of the record to delete.
         key: Vec<u8>,
     },
-    /// Read rows of the event log.
+    /// Read a range of events from the event log on disk.
     ReadEvents {
-        /// The host returns this token in [`crate::Input::EventsRead`].
+        /// A request ID, which the I/O layer passes back in [`crate::Input::EventsRead`].
         token: Token,
         /// Sequence number of the first row to read.
         from: u64,
         /// Maximum number of rows to read.
         limit: usize,
     },
-    /// Read rows of the event log for a caller of the API, until [`Scan::next`] returns `None`. The
-    /// host must read the rows outside the node's main loop.
+    /// Read rows from the event log for an API call, until [`Scan::next`] returns `None`. The I/O
+    /// layer must read the rows outside the node's main loop.
     ScanEvents {
-        /// The host returns this token in [`crate::Input::EventsScanned`].
+        /// A request ID, which the I/O layer passes back in [`crate::Input::EventsScanned`].
         token: Token,
-        /// The part of the event log to read, and the reader who wants it.
+        /// Specifies which part of the event log to read, and for which caller.
         scan: Box<Scan>,
     },
-    /// Send a message to the state machine of another node. If there is no link to the other node,
-    /// drop the message.
+    /// Send a message to the state machine of another node. If there is no connection to the
+    /// destination node, drop the message.
     Tell {
-        /// Raft id of the other node.
+        /// Raft ID of the destination node.
         to: u64,
-        /// The message. The other node receives the message as [`crate::Input::Peer`].
+        /// The encoded message. The destination node receives the message as
+        /// [`crate::Input::Peer`].
         bytes: Bytes,
     },
-    /// Read the list of members from the state again, because the list has changed.
+    /// The cluster's membership has changed, so reload the member list from the replicated state.
     MembersChanged,
-    /// Carry out an operation on the cluster, and answer the call that has asked for it. The node
-    /// has already checked that the caller is allowed to ask for this operation.
+    /// Perform a cluster management operation, and respond to the API call that requested it. The
+    /// node has already checked that the caller is authorised to perform the operation.
     Cluster {
-        /// The call to answer.
+        /// The API call to respond to.
         call: CallId,
         /// The operation to carry out.
         ask: ClusterAsk,
     },
     /// If this node is the leader, transfer the leadership to another node.
     HandOver,
-    /// The node has drained, or its time limit for the drain has passed. The process can end now.
-    /// This effect answers each [`crate::Input::Stop`].
+    /// The node's graceful shutdown has completed or timed out. The process can now exit. The node
+    /// emits this effect in response to every [`crate::Input::Stop`].
     Drained,
-    /// Stop this node, for the given reason.
+    /// Stop this node because of a fatal error, which the string describes.
     Fatal(String),
-    /// Start this node anew, with the same data.
+    /// Restart this node, keeping its data.
     Restart,
-    /// Check a password against a PHC string. The password check is slow on purpose.
+    /// Verify a password against a hash in PHC string format. Password verification is deliberately
+    /// slow.
     CheckPassword {
-        /// The host returns this token in [`crate::Input::PasswordChecked`].
+        /// A request ID, which the I/O layer passes back in [`crate::Input::PasswordChecked`].
         token: Token,
-        /// The password as the user has given it.
+        /// The plaintext password that the user entered.
         password: Secret,
-        /// The PHC string against which the password is checked.
+        /// The stored password hash, in PHC string format.
         phc: String,
     },
-    /// Hash a password with argon2id, which is slow on purpose.
+    /// Hash a password with argon2id, which is deliberately slow.
     HashPassword {
-        /// The host returns this token in [`crate::Input::PasswordHashed`].
+        /// A request ID, which the I/O layer passes back in [`crate::Input::PasswordHashed`].
         token: Token,
-        /// The password as the user has given it.
+        /// The plaintext password that the user entered.
         password: Secret,
-        /// Random salt, which the node has generated.
+        /// A random salt generated by the node.
         salt: [u8; 16],
     },
 }
 
-/// The operations on the cluster that a call of the API can ask for.
+/// The cluster management operations that can be requested through the API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterAsk {
     /// List the members of the cluster and the state of each member.
     Describe,
-    /// Connect to the addresses that discovery gives, and describe the results.
+    /// Connect to each address found by node discovery, and report the results.
     DescribeDiscovery,
-    /// Turn discovery on again after this node has left a cluster.
+    /// Re-enable node discovery after this node has left a cluster.
     EnableDiscovery,
-    /// Bring this node and another node into one cluster.
+    /// Make this node join another node's cluster, or make the other node join this node's cluster.
     Join {
         /// The other node, as `name@host`, `name@host:port` or `host:port`.
         target: String,
-        /// Whether this node is allowed to give up its own devices in order to join. A node that
-        /// gives up its devices keeps their old data on its disk.
+        /// Whether this node is allowed to discard its own registered devices in order to join the
+        /// other node's cluster. The node's old data is set aside on its disk, not deleted.
         discard_local: bool,
-        /// Whether the other node must join the cluster of this node. If `attach` is not set, this
-        /// node can join the cluster of the other node.
+        /// If true, the target node must join this node's cluster. If false, this node is also
+        /// allowed to join the target node's cluster instead.
         attach: bool,
     },
-    /// Show how far an upgrade is.
+    /// Report the progress of a cluster upgrade.
     Upgrade {
-        /// Whether to finish the upgrade first.
+        /// If true, also finish the upgrade by raising the cluster's feature level, which enables
+        /// the new version's features. If false, only report the progress.
         finish: bool,
     },
-    /// Change the cookie of all members.
+    /// Change the cluster cookie (the shared secret) on all members.
     RotateCookie(cluster::rotation::Order),
     /// Leave the cluster.
     Leave,
@@ -178,25 +187,26 @@ pub enum ClusterAsk {
         /// Name or raft id of the node to remove.
         member: String,
     },
-    /// Let this node continue alone, because its cluster has permanently lost the majority.
+    /// Let this node continue as a single-node cluster, after its old cluster has permanently lost
+    /// its quorum.
     Recover {
-        /// Whether all devices must activate again.
+        /// Whether to end all device sessions, so that every device has to activate again.
         end_sessions: bool,
     },
 }
 
-/// A secret text, which is never printed and is wiped from memory when it is dropped.
+/// A secret string that is never printed, and is wiped from memory when dropped.
 #[derive(Clone, PartialEq, Eq, zeroize::Zeroize, zeroize::ZeroizeOnDrop)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Wraps a text that must stay secret.
+    /// Wraps a string that must stay secret.
     pub const fn new(text: String) -> Self {
         Self(text)
     }
 
-    /// Returns the secret text. Only ciphers and hashes are allowed to use the text, and it must
-    /// never appear in a log line.
+    /// Returns the secret string. Pass the secret only to ciphers and hash functions, and never log
+    /// it.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -208,15 +218,16 @@ impl core::fmt::Debug for Secret {
     }
 }
 
-/// The result of applying log entries. The host stores the rows in the event log, together with the
-/// index of the last applied entry.
+/// The result of applying Raft log entries. The I/O layer stores the new event rows together with
+/// the index of the last applied entry.
 #[derive(Debug, Default)]
 pub struct AppliedRows {
     /// New rows for the event log.
     pub rows: Vec<EventRow>,
-    /// The host can delete rows of the event log with sequence numbers below this one.
+    /// The I/O layer is allowed to delete all event log rows whose sequence number is below this
+    /// value.
     pub drop_below: Option<u64>,
-    /// The replies of the log to all proposals in the applied entries. The list also contains
-    /// replies to proposals of other nodes.
+    /// The replicated state machine's replies to all proposals in the applied entries. The list
+    /// covers proposals from all nodes, not only from this one.
     pub replies: Vec<(RequestId, Reply)>,
 }

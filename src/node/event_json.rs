@@ -1,13 +1,13 @@
-//! Writes events for applications as JSON. The JSON follows protobuf's JSON mapping, which
-//! integrations for ChirpStack can read.
+//! Serializes events to JSON for applications. The format follows protobuf's JSON mapping, so that
+//! integrations written for ChirpStack can read it.
 //!
-//! Names are in camelCase, bytes in base64, 64-bit integers are strings, enums are names, times are
-//! in the format of RFC 3339, and durations look like `"1.5s"`. As in ChirpStack, fields of the
-//! event itself are written even if they have their default value (`fCnt` 0, `adr` false, level
-//! INFO). Source: `emit_fields` for package `integration` in `api/rust/build.rs` of repository
-//! chirpstack/chirpstack. In `rxInfo` and `txInfo`, fields with their default value are left out.
-//! The fields `rssi` and `snr` are an exception: they are written whenever the gateway has reported
-//! them.
+//! Field names are in camelCase. Bytes are encoded in base64, 64-bit integers as strings, and enum
+//! values by name. Times use RFC 3339, and durations look like `"1.5s"`. As in ChirpStack, an
+//! event's top-level fields are written even if they have their default value (`fCnt` 0, `adr`
+//! false, level INFO). Source: `emit_fields` for package `integration` in `api/rust/build.rs` of
+//! repository chirpstack/chirpstack. Inside `rxInfo` and `txInfo`, fields that have their default
+//! value are omitted. However, `rssi` and `snr` are written whenever the gateway has reported them,
+//! even if they are 0.
 
 use core::iter;
 
@@ -20,7 +20,8 @@ use serde::Serialize;
 use store::model::{Location, Tags};
 use store::{DeviceInfo, Event, EventRow, LogCode, LogLevel, TxAckEvent, UpEvent};
 
-/// Returns the kind of an event. The kind is the last part of the event's MQTT topic.
+/// Returns an event's kind, such as `up` or `join`, which is also the last level of the event's
+/// MQTT topic.
 pub const fn kind(event: &Event) -> &'static str {
     match event {
         Event::Up(_) => "up",
@@ -44,7 +45,7 @@ pub fn topic_and_json(row: &EventRow) -> (String, Vec<u8>) {
     (topic(row), json.expect("text keys and finite numbers always have a JSON"))
 }
 
-/// Returns the JSON of an event as a value, not as text.
+/// Converts an event to a `serde_json::Value`.
 pub fn body(row: &EventRow) -> serde_json::Value {
     serde_json::to_value(Message::of(row)).expect("text keys and finite numbers always have a JSON")
 }
@@ -58,8 +59,8 @@ pub fn battery_percent(battery: u8) -> f32 {
     f32::from(battery) / 254.0 * 100.0
 }
 
-/// Makes a `log` event about a frame that this node has refused without asking the cluster. Only
-/// the clients of this node get the event.
+/// Builds a `log` event for a frame that this node has rejected without consulting the cluster.
+/// Only this node's MQTT clients receive the event.
 ///
 /// * Returns the MQTT topic and the payload of the event.
 pub fn log_event(
@@ -91,8 +92,9 @@ fn unset<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// The fields of all kinds of events in one structure. Each kind of event uses only some of these
-/// fields. The order of the fields is the order in the protobuf messages.
+/// The JSON representation of an event. This one struct contains the fields for every kind of
+/// event. Each kind of event uses only some of these fields. The fields are in the same order as in
+/// the protobuf messages.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Message {
@@ -116,7 +118,8 @@ struct Message {
     f_port: Option<u8>,
     #[serde(skip_serializing_if = "unset")]
     confirmed: Option<bool>,
-    /// Whether the uplink had to wait at a node. ChirpStack's events do not have this field.
+    /// Whether the uplink arrived late because a node had to buffer it until the cluster could
+    /// commit it. ChirpStack's events do not have this field.
     #[serde(skip_serializing_if = "unset")]
     late: bool,
     #[serde(skip_serializing_if = "unset")]

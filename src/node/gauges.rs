@@ -1,5 +1,6 @@
-//! The gauges of a node: metrics that show an operator at once whether something is wrong. Gauges
-//! that come from the replicated state are equal on all nodes that have applied the complete log.
+//! A node's gauge metrics, which let an operator see at a glance whether something is wrong. Gauges
+//! derived from the replicated state have the same value on every node that has applied the whole
+//! Raft log.
 
 use store::MemberStatus;
 
@@ -8,8 +9,8 @@ use crate::api::wire::{Metric, NodeState};
 use crate::metrics::{READY, gauge, gauge_by, number};
 use crate::views::NodeFacts;
 
-/// The statuses of members in the order in which the gauge lists them. Nodes with the status
-/// `Revoked` are no longer members, so the gauge does not count them.
+/// The member statuses, in the order in which the `tern_cluster_members` gauge lists them. Nodes
+/// with the status `Revoked` are no longer members, so the gauge does not count them.
 const STATUSES: [MemberStatus; 6] = [
     MemberStatus::Joining,
     MemberStatus::Up,
@@ -26,9 +27,9 @@ pub(crate) struct Readings {
     pub(crate) has_quorum: bool,
     /// Whether this node is the leader of the cluster.
     pub(crate) leads: bool,
-    /// Number of device frames that this node is handling.
+    /// Number of device frames that this node is currently processing.
     pub(crate) frames_in_hand: usize,
-    /// The frames that wait for the log.
+    /// Statistics on the uplinks that are buffered on disk until the cluster can commit them.
     pub(crate) kept: mac::HoldFigures,
     /// Number of MQTT clients that are logged in on this node.
     pub(crate) mqtt_clients: usize,
@@ -92,8 +93,8 @@ impl NodeFacts<'_> {
         ]
     }
 
-    /// Returns the number of members with each status. The gauge also reports statuses with 0
-    /// members, so that alerts can refer to them.
+    /// Returns a gauge that counts the cluster members by status. The gauge has a sample for every
+    /// status, even if the count is 0, so that alert rules can refer to any status.
     fn members(&self) -> Metric {
         let members = |status: MemberStatus| {
             let of_status = self.replicated.members().filter(|(_, one)| one.status == status);
@@ -103,9 +104,11 @@ impl NodeFacts<'_> {
         gauge_by("tern_cluster_members", help, "status", STATUSES.map(members))
     }
 
-    /// Returns the number of registered gateways in each state. A gateway is online if any node of
-    /// the cluster receives its messages. A registered gateway that no node has heard since the
-    /// nodes started is not offline but `never_seen`, so that it does not trigger an alert.
+    /// Returns a gauge that counts the registered gateways by state. A gateway is online if any
+    /// node in the cluster is receiving messages from it. If no node has received anything from a
+    /// registered gateway since booting, the gateway's state is `never_seen` rather than `offline`.
+    /// As a result, an alert on offline gateways does not fire for a gateway that has never
+    /// connected.
     fn gateways_by_state(&self) -> Metric {
         let (mut online, mut offline, mut never_seen) = (0_u64, 0_u64, 0_u64);
         for gateway in self.replicated.gateways() {
@@ -140,7 +143,7 @@ mod tests {
     use crate::vault::Vault;
     use crate::{CallId, Config, Effect, Founding, Input, Node};
 
-    /// A node that is alone in its cluster, so the log decides each proposal immediately.
+    /// A test fixture for a single-node cluster, which commits each proposal immediately.
     struct Alone {
         node: Node,
         /// Time since the node started, in seconds.
@@ -211,8 +214,8 @@ mod tests {
             self.answer.take().expect("this call is answered at once")
         }
 
-        /// Returns the value of each sample. The map key consists of the metric's name and the
-        /// values of its labels.
+        /// Returns the value of each metric sample. Each map key is the metric's name followed by
+        /// its label values.
         fn values(&mut self) -> BTreeMap<String, f64> {
             let Outcome::Metrics(metrics) = self.call(Operation::GetMetrics) else { panic!() };
             let samples = metrics.iter().flat_map(|metric| {

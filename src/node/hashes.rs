@@ -1,22 +1,26 @@
-//! Recognises the password hashes of other MQTT brokers, so that clients can keep their passwords.
+//! Recognises the password hash formats of other MQTT brokers, so that migrated clients can keep
+//! their passwords.
 //!
-//! The forms of Mosquitto are those that its program `mosquitto_passwd` writes. The limits keep one
-//! login from taking more than a few seconds.
+//! The supported Mosquitto formats are the ones that the `mosquitto_passwd` tool writes. Tern
+//! limits the cost parameters of an imported password hash, so that verifying a password takes at
+//! most a few seconds.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// A password hash in a known form.
+/// A password hash in one of the supported formats.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KnownHash {
-    /// A PHC string of Argon2, with at most 256 MiB and 16 passes.
+    /// An Argon2 hash in PHC string format. The Argon2 memory cost is limited to 256 MiB, and the
+    /// time cost to 16 iterations.
     Argon2,
-    /// bcrypt, with a cost of at most 14.
+    /// A bcrypt hash with a cost factor of at most 14.
     Bcrypt,
-    /// A hash of Mosquitto.
+    /// A password hash in one of the Mosquitto broker's formats.
     Mosquitto {
-        /// Rounds of PBKDF2 with HMAC-SHA-512, at most a million. `None` for one SHA-512 over the
-        /// password and the salt.
+        /// The number of PBKDF2-HMAC-SHA-512 iterations, at most one million. `None` stands for the
+        /// format without PBKDF2, in which the hash is a single SHA-512 digest of the password and
+        /// the salt.
         rounds: Option<u32>,
         /// The salt.
         salt: Vec<u8>,
@@ -26,7 +30,8 @@ pub enum KnownHash {
 }
 
 impl KnownHash {
-    /// Reads a hash; `None` if its form is unknown or its cost is too high.
+    /// Parses a password hash. Returns `None` if the format is unknown or the hash is too expensive
+    /// to verify.
     pub fn read(text: &str) -> Option<Self> {
         let within = |text: &str, max: u32| text.parse().ok().filter(|n| (1..=max).contains(n));
         let mosquitto = |rounds, salt, hash| {

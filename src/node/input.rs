@@ -1,5 +1,5 @@
-//! The inputs of a node: external events that the host reports. The node gets the same kinds of
-//! inputs in production and in the simulator.
+//! A node's inputs: the external events that the I/O layer reports to the node. The node receives
+//! the same kinds of inputs in production and in the simulator.
 
 use std::net::SocketAddr;
 
@@ -8,48 +8,50 @@ use store::{EventRow, RequestId};
 
 use crate::api::{Credentials, Operation, Scan};
 
-/// The number of an accepted MQTT connection. The host assigns the number, and reuses it only after
-/// a restart of the host.
+/// Identifies an accepted MQTT connection. The I/O layer assigns these IDs, which are unique until
+/// the node restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
 
-/// The number of a call of the API. The host assigns the number, and reuses it only after a restart
-/// of the host.
+/// Identifies an API call. The I/O layer assigns these IDs, which are unique until the node
+/// restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// Identifies a piece of work that the node has given to the host. The token consists of a number
-/// and the part of the node that wants the result. Each token is unique until the node restarts,
-/// and is known only to the node and its host.
+/// Identifies a request from the node to the I/O layer, so that the node can match the result to
+/// the request. The variant says which part of the node made the request. For example, `Api(1)` and
+/// `Broker(1)` identify different requests. These request IDs are unique until the node restarts,
+/// and are used only between the node and its I/O layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Token {
-    /// A result for the API.
+    /// Identifies an I/O request made by the code that handles API calls.
     Api(u64),
-    /// A result for the MQTT broker.
+    /// Identifies a request made by the MQTT broker.
     Broker(u64),
-    /// A result for the crate `mac`, which handles LoRaWAN frames.
+    /// Identifies a request made by the `mac` crate, which handles LoRaWAN frames.
     Radio(u64),
-    /// A frame that waits for the log is on the disk.
+    /// Identifies a request to buffer an uplink on disk until the cluster can commit it.
     Hold(u64),
 }
 
-/// The reason why a proposal to the log has failed.
+/// The reason why a Raft proposal failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposalError {
-    /// There is no quorum or no leader. The proposal is not in the log, and the node can repeat it.
+    /// The cluster has no quorum or no leader. The proposal was not appended to the Raft log, so it
+    /// is safe to retry.
     #[error("no quorum: this cannot be decided now")]
     NoQuorum,
     /// The disk is full, so the proposal was not written.
     #[error("the disk is full: nothing can be written until space is freed")]
     DiskFull,
-    /// The proposal is larger than the maximum size of a log entry.
+    /// The proposal exceeds the maximum size of a Raft log entry.
     #[error("too large for the log")]
     TooLarge,
-    /// The host does not know whether the proposal is in the log. The log might still decide the
-    /// proposal, so it does not count as refused.
+    /// It is unknown whether the proposal was appended to the Raft log. The cluster might still
+    /// commit the proposal, so callers must not treat it as rejected.
     #[error("the outcome is not known")]
     Unknown,
-    /// The node is stopping.
+    /// The node is shutting down.
     #[error("the node is stopping")]
     Stopping,
 }
@@ -72,152 +74,156 @@ impl ProposalError {
 pub enum Input {
     /// The node has received a datagram from a gateway.
     Datagram {
-        /// Number of the socket that has received the datagram. The sockets for gateways are
-        /// numbered in the order of the configuration.
+        /// Index of the UDP socket that received the datagram. The gateway sockets are indexed in
+        /// the order in which they appear in the configuration.
         listener: u8,
         /// Network address of the sender.
         from: SocketAddr,
         /// Content of the datagram.
         bytes: Bytes,
     },
-    /// The host has accepted an MQTT connection.
+    /// The I/O layer has accepted an MQTT connection.
     StreamOpened {
         /// The new connection.
         stream: StreamId,
-        /// Where the connection comes from.
+        /// The connection's listener, remote address and client certificate name.
         origin: Origin,
     },
     /// An MQTT client has sent bytes.
     StreamBytes {
-        /// The MQTT connection over which the bytes came.
+        /// The MQTT connection on which the bytes arrived.
         stream: StreamId,
         /// The received bytes, in order and without gaps.
         bytes: Bytes,
     },
-    /// The network has accepted bytes of an [`crate::Effect::Write`].
+    /// Some of the bytes from an [`crate::Effect::Write`] have been written to the socket.
     StreamDrained {
-        /// The MQTT connection over which the bytes are sent.
+        /// The MQTT connection that the bytes were written to.
         stream: StreamId,
-        /// Number of bytes that the network has accepted.
+        /// Number of bytes that were written to the socket.
         bytes: usize,
     },
-    /// An MQTT connection has ended. The client or the node may have closed the connection.
+    /// An MQTT connection has closed. The I/O layer reports every closed connection, whether the
+    /// client or the node closed it.
     StreamClosed {
-        /// The MQTT connection that has ended.
+        /// The MQTT connection that has closed.
         stream: StreamId,
     },
-    /// A caller has made a call of the API.
+    /// An API call has arrived.
     Call {
-        /// The number of the call.
+        /// Identifies the API call.
         call: CallId,
         /// The caller's credentials.
         credentials: Credentials,
-        /// The operation that the caller wants.
+        /// The requested operation.
         operation: Operation,
     },
-    /// The caller has disconnected, so the node need not answer the call.
+    /// The API client has disconnected, so the node does not need to respond to its call.
     CallDropped {
-        /// The call whose caller has disconnected.
+        /// The abandoned API call.
         call: CallId,
     },
-    /// A proposal to the log has failed.
+    /// A Raft proposal has failed.
     ProposalFailed {
         /// The request id of the failed proposal.
         request: RequestId,
-        /// The reason why the proposal has failed.
+        /// The reason why the proposal failed.
         why: ProposalError,
     },
-    /// A cursor is on the disk, so the node can use the downlink counter values up to this cursor.
+    /// A record that the node asked to persist is now durable on disk. The node sends a downlink
+    /// only after the I/O layer has confirmed that the downlink's frame counter is recorded on
+    /// disk.
     CursorPersisted {
-        /// The token from [`crate::Effect::PersistCursor`].
+        /// The request ID that the node passed in [`crate::Effect::PersistCursor`].
         token: Token,
     },
-    /// The host has read rows of the event log.
+    /// The I/O layer has read the events that the node requested from the event log.
     EventsRead {
-        /// The token from [`crate::Effect::ReadEvents`].
+        /// The request ID that the node passed in [`crate::Effect::ReadEvents`].
         token: Token,
-        /// The rows, in the order of their sequence numbers.
+        /// The event log rows, ordered by sequence number.
         rows: Vec<EventRow>,
     },
-    /// The host has read a part of the event log for a reader.
+    /// The I/O layer has scanned part of the event log for an API call.
     EventsScanned {
-        /// The token from [`crate::Effect::ScanEvents`].
+        /// The request ID that the node passed in [`crate::Effect::ScanEvents`].
         token: Token,
-        /// The reader, and the events that match its filter.
+        /// The result of the scan: the matching events, and the position that the scan has reached.
         scan: Box<Scan>,
     },
-    /// Some rows of the event log are not on this node's disk yet. The host reports missing rows
-    /// before it passes the snapshot to the node. After each fetch, the host reports the rows that
-    /// are still missing.
+    /// Some rows of the event log have not been copied to this node's disk yet. A Raft snapshot
+    /// does not include the event log. Before the node installs a snapshot, the I/O layer tells it
+    /// which event log rows will be missing. The I/O layer sends an updated `RowsLacking` after it
+    /// has fetched some event log rows from another node.
     RowsLacking {
-        /// The missing rows as ranges of sequence numbers. Each range consists of its first number
-        /// and the number after its last one.
+        /// The missing rows as ranges of sequence numbers. Each range is `(start, end)`, where
+        /// `end` is exclusive.
         missing: Vec<(u64, u64)>,
     },
-    /// The host has checked a password.
+    /// The I/O layer has finished verifying a password.
     PasswordChecked {
-        /// The token from [`crate::Effect::CheckPassword`].
+        /// The request ID that the node passed in [`crate::Effect::CheckPassword`].
         token: Token,
-        /// Whether the password is right.
+        /// Whether the password is correct.
         fits: bool,
     },
-    /// The host has hashed a password.
+    /// The I/O layer has finished hashing a password.
     PasswordHashed {
-        /// The token from [`crate::Effect::HashPassword`].
+        /// The request ID that the node passed in [`crate::Effect::HashPassword`].
         token: Token,
         /// The hash of the password as a PHC string.
         phc: String,
     },
-    /// The log has begun or stopped to accept proposals.
+    /// Reports a change in whether the cluster can accept Raft proposals.
     Quorum {
-        /// Whether the log accepts proposals. To accept proposals, the log needs a quorum and free
-        /// space on the disk.
+        /// Whether the Raft log currently accepts proposals. The cluster needs a quorum and free
+        /// disk space in order to accept proposals.
         available: bool,
         /// Whether the node's disk has less free space than the configured reserve.
         disk_full: bool,
         /// Raft id of the leader, if one is known.
         leader: Option<u64>,
     },
-    /// Stop serving gateways because another cluster serves the same devices, or serve gateways
-    /// again.
+    /// Suspends or resumes this node's service to gateways. A node in a restored or recovered
+    /// cluster stops serving gateways if it discovers a second cluster that manages the same
+    /// devices.
     Halt {
-        /// Whether to stop serving gateways.
+        /// True to stop serving gateways, false to resume.
         halted: bool,
     },
     /// The link to another node was established or lost.
     PeerLine {
         /// Raft id of the other node.
         node: u64,
-        /// Whether the other node answers over the link.
+        /// Whether the other node is responding on the link.
         up: bool,
         /// Approximate one-way network delay between the two nodes.
         transit: clock::Duration,
     },
-    /// Another node has sent nothing for seconds, although the connection to it has not ended.
+    /// Another node has sent nothing for several seconds, although its connection is still open.
     PeerSilent {
         /// Raft id of the other node.
         node: u64,
     },
-    /// This node has received a message from the state machine of another node.
+    /// A message from another node has arrived.
     Peer {
         /// Raft id of the other node.
         from: u64,
-        /// The content of the message, as the other node has written it into
-        /// [`crate::Effect::Tell`].
+        /// The encoded message, exactly as the sending node passed it to [`crate::Effect::Tell`].
         bytes: Bytes,
     },
-    /// Prepare for the end of the process. The node finishes everything that it has acknowledged,
-    /// and then returns [`crate::Effect::Drained`].
+    /// Begin a graceful shutdown. The node finishes processing everything that it has acknowledged,
+    /// and then emits [`crate::Effect::Drained`].
     Stop,
 }
 
-/// Where a connection comes from.
+/// Describes the source of an incoming connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// Index of the listener that has accepted the connection.
+    /// Index of the listener that accepted the connection.
     pub listener: u8,
-    /// Network address of the other end.
+    /// Network address of the client.
     pub peer: SocketAddr,
-    /// The common name in the other end's certificate, if the listener has verified one.
+    /// The common name from the client's TLS certificate, if the listener verified a certificate.
     pub certified: Option<String>,
 }

@@ -1,9 +1,9 @@
-//! The rows of the event log that this node does not have yet. A snapshot contains the state but
-//! not the event log, so the host fetches the rows from other nodes later. Readers of the event log
-//! must wait for missing rows and must not skip them.
+//! The rows of the event log that this node does not have yet. A Raft snapshot does not include the
+//! event log, so a node that installs a snapshot fetches the missing rows from other nodes
+//! afterwards. Readers of the event log must wait for missing rows and must not skip them.
 
-/// The missing rows of the event log as ranges of sequence numbers. The end of each range is
-/// exclusive.
+/// The gaps in this node's event log. Each gap is a range of sequence numbers. The end of each
+/// range is exclusive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Lacking(Vec<(u64, u64)>);
 
@@ -12,8 +12,8 @@ impl Lacking {
         Self(ranges)
     }
 
-    /// Returns the first sequence number after the gap that contains `sequence`; `None` if the row
-    /// `sequence` is not missing.
+    /// If `sequence` falls into a gap in this node's event log, returns the first sequence number
+    /// after the gap. Returns `None` otherwise.
     pub(crate) fn gap_end(&self, sequence: u64) -> Option<u64> {
         let mut ranges = self.0.iter();
         ranges.find(|(from, to)| (*from..*to).contains(&sequence)).map(|(_, to)| *to)

@@ -1,11 +1,12 @@
-//! Finds out which other nodes are alive. This module runs the failure detector and reports changes
-//! as events. On the leader, this module also writes the status of members into the log.
+//! Tracks which of the other nodes are alive. This module runs the failure detector, and reports
+//! changes in a member's liveness as events. On the Raft leader, this module also commits each
+//! member's status to the replicated state.
 //!
-//! Any message from another node is a sign of life, and so is a new link to that node. The status
-//! of a member never affects correctness. The leader corrects a member's status if the log and the
-//! failure detector disagree. Each member's status changes at most once a second. This module never
-//! replaces the status `Joining`, `Leaving` or `Revoked`, because other parts of the server write
-//! these.
+//! Any message from a node, or a new connection to that node, is evidence that the node is alive.
+//! The cluster's correctness never depends on a member's status. If a member's status in the
+//! replicated state disagrees with the failure detector, the leader proposes a corrected status.
+//! Each member's status changes at most once a second. This module never overwrites the statuses
+//! `Joining`, `Leaving` and `Revoked`, because other parts of the server manage them.
 
 use std::collections::BTreeMap;
 
@@ -22,58 +23,68 @@ use crate::machine::{Node, Phase};
 use crate::own::Own;
 use crate::peers::PeerMessage;
 
-/// Minimum time between two changes of a member's status in the log.
+/// Minimum time between two proposals to change the same member's status.
 const CHANGE_EVERY: Duration = Duration::from_secs(1);
-/// Interval at which the leader asks a returned member for its log position. The answer tells the
-/// leader how much of the log the member has applied.
+/// When a member comes back after being down, the leader pings it at this interval. The member's
+/// response tells the leader how much of the Raft log the member has applied.
 const ASK_EVERY: Duration = Duration::from_millis(500);
-/// A member counts as up to date if it lacks fewer than this number of log entries.
+/// A member is considered caught up if it is fewer than this many Raft log entries behind the
+/// leader.
 const LEVEL_WITHIN: u64 = 100;
-/// Lowest feature level at which the log can store the status of members.
+/// The minimum feature level (the cluster's compatibility version) for storing member statuses in
+/// the replicated state.
 const MEMBERS_LEVEL: u32 = 2;
-/// Limit on the number of unanswered questions from other nodes. Each question asks whether a third
-/// node is alive.
+/// Maximum number of pending indirect probes. In an indirect probe, another node asks this node to
+/// ping a silent member.
 const PROBES_MAX: usize = 256;
-/// How many numbers each log entry provides for events about members. The lower half of the numbers
-/// is for events that the log entry causes. The upper half of the numbers is for events that only
-/// this node sees before the next log entry.
+/// How many sequence numbers each Raft log entry reserves for membership events. The log entry at
+/// `index` reserves the sequence numbers starting at `index * EVENTS_PER_ENTRY`. The first 128
+/// sequence numbers are for events that the log entry causes. The last 128 sequence numbers are for
+/// events that this node detects locally before it applies the next log entry. For example, this
+/// node might detect that a member has stopped responding.
 const EVENTS_PER_ENTRY: u64 = 256;
 
-/// What another node has reported about itself in its last [`PeerMessage::Pong`].
+/// The status that another node reported in its most recent [`PeerMessage::Pong`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pulse {
     pub(crate) applied: u64,
     pub(crate) boot: u64,
-    /// Number of frames at the node that have waited for the log for seconds.
+    /// Number of uplinks on that node that have been waiting several seconds to be committed.
     pub(crate) kept: u64,
 }
 
-/// The member status that this node has last reported in an event.
+/// The last known status of a member. The node compares a new status with this record to decide
+/// which membership events to emit.
 #[derive(Clone, Debug)]
 struct Known {
     status: MemberStatus,
-    /// How often the member had started when it went down.
+    /// The member's boot counter at the time it was marked as down.
     down_boot: Option<u64>,
-    /// Whether the member was cut off from the other members but had not stopped.
+    /// Whether the member was down because of a network partition, rather than because its process
+    /// had stopped.
     parted: bool,
-    /// Whether this node has reported a partition when it began.
+    /// Whether the member has fallen silent and this node has already emitted `PartitionOccurred`
+    /// for it.
     told: bool,
 }
 
-/// This node's knowledge of which other nodes are alive.
+/// This node's view of which other nodes are alive.
 #[derive(Debug)]
 pub(crate) struct Liveness {
     detector: Detector,
-    /// Questions from other nodes that ask whether a third node is alive. Each question consists of
-    /// the asking node, the third node, and the deadline for the answer.
+    /// The pending indirect probes: requests from other nodes to check whether a member is alive.
+    /// Each entry holds the node that requested the probe, the member to ping, and the deadline for
+    /// responding.
     probes: Vec<(NodeId, NodeId, Instant)>,
     probe_lasts: Duration,
     pulses: BTreeMap<NodeId, Pulse>,
     changed_at: BTreeMap<NodeId, Instant>,
     look_at: Option<Instant>,
     known: BTreeMap<NodeId, Known>,
-    /// The index of a log entry, and two counts: events that the entry has caused, and events that
-    /// only this node has seen.
+    /// The counters that give membership events their sequence numbers. The first field is a Raft
+    /// log index, and both counters reset to zero when that index changes. The tuple's second field
+    /// counts the membership events caused by the log entry at that index. The tuple's third field
+    /// counts the membership events that this node has detected locally.
     numbers: (u64, u64, u64),
 }
 
@@ -91,7 +102,8 @@ impl Liveness {
         }
     }
 
-    /// Returns when [`Node::watch_others`] must be called next, and the reason as a text.
+    /// Returns the time at which [`Node::watch_others`] must next be called, and a short string
+    /// that describes the reason.
     pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let look = self.look_at.map(|at| (at, "status of members"));
         self.detector.poll_timeout().into_iter().chain(look).min()
@@ -101,7 +113,10 @@ impl Liveness {
         self.look_at = Some(self.look_at.map_or(at, |known| known.min(at)));
     }
 
-    /// Returns an unused event number of the log entry `index`; `None` if none is left.
+    /// Allocates a sequence number for a membership event. The Raft log entry at `index` reserves
+    /// 256 sequence numbers for membership events. Returns `None` if no sequence number is left for
+    /// the event. The first 128 sequence numbers are for events that the log entry causes, and the
+    /// rest are for events that this node detects locally.
     fn number(&mut self, index: u64, decided: bool) -> Option<u64> {
         if self.numbers.0 != index {
             self.numbers = (index, 0, 0);
@@ -114,7 +129,8 @@ impl Liveness {
         Some(number)
     }
 
-    /// Returns the events that this node must report after the change of a member, in order.
+    /// Records a member's current status, and returns the events to emit for the status change, in
+    /// order.
     fn news(&mut self, id: NodeId, member: &Member) -> Vec<MemberNews> {
         let before = self.known.insert(
             id,
@@ -140,7 +156,8 @@ impl Liveness {
             }
             MemberStatus::Healing => {
                 known.parted = known.down_boot == Some(member.boot);
-                // A node that has seen the beginning has reported it then.
+                // If this node noticed the member going silent, it has already emitted a
+                // `PartitionOccurred` event. Do not emit a second `PartitionOccurred` event.
                 let is_new = known.parted && !known.told;
                 let parted = is_new.then_some(MemberNews::PartitionOccurred);
                 parted.into_iter().chain([MemberNews::Healing]).collect()
@@ -155,21 +172,25 @@ impl Liveness {
     }
 }
 
-/// Returns a member's correct status if the log contains a wrong one, else `None`.
+/// Returns the status that a member should have, or `None` if its status in the replicated state
+/// needs no change.
 fn wanted(member: &Member, life: Life, pulse: Option<Pulse>, applied: u64) -> Option<MemberStatus> {
     let (status, alive) = (member.status, life == Life::Alive);
     match status {
         MemberStatus::Up | MemberStatus::Healing if life == Life::Down => Some(MemberStatus::Down),
-        // A member that was down and answers again has either restarted or was only cut off. A
-        // restarted member must first record its new start in the log. Until the log contains the
-        // new start, the leader does not change the member's status.
+        // A member that was down is responding again. The member has either restarted or been cut
+        // off by a network partition. If the member has restarted, it must stay `Down` until the
+        // cluster has recorded the restart. The member's ping response contains its boot counter.
+        // If the replicated state holds the same boot counter, the member either has not restarted
+        // or its restart is already recorded.
         MemberStatus::Down | MemberStatus::Cleaned
             if alive && pulse.is_some_and(|pulse| pulse.boot == member.boot) =>
         {
             let skips = sabotage::planted(Bug::HealingSkipped);
             Some(if skips { MemberStatus::Up } else { MemberStatus::Healing })
         }
-        // A member is whole again when it has applied the log and the log has its frames.
+        // A member has fully recovered when it has caught up with the Raft log and has no backlog
+        // of uncommitted uplinks.
         MemberStatus::Healing
             if alive
                 && pulse.is_some_and(|pulse| {
@@ -189,22 +210,24 @@ fn wanted(member: &Member, life: Life, pulse: Option<Pulse>, applied: u64) -> Op
 }
 
 impl Liveness {
-    /// Returns whether this node has heard the member recently.
+    /// Returns whether this node has heard from the member recently.
     pub(crate) fn hears(&self, id: NodeId) -> bool {
         self.detector.life(id.0) == Some(Life::Alive)
     }
 
-    /// Returns whether the member was cut off during its start `boot`, and has not caught up yet.
+    /// Returns whether the member is back after a network partition but is not yet `Up`. Returns
+    /// false if the member's boot counter shows that it has restarted since the partition began.
     pub(crate) fn was_parted(&self, id: NodeId, boot: u64) -> bool {
         self.known.get(&id).is_some_and(|known| known.parted && known.down_boot == Some(boot))
     }
 
-    /// Returns whether the member has fallen silent without closing its connections.
+    /// Returns whether the member has stopped responding without closing its connections.
     pub(crate) fn fell_silent(&self, id: NodeId) -> bool {
         self.known.get(&id).is_some_and(|known| known.told)
     }
 
-    /// Records that this node reports the begin of a partition. Returns false if it has done so.
+    /// Records that a `PartitionOccurred` event is being emitted for member `id`. Returns false if
+    /// that event was already emitted, or if the member is unknown.
     fn tells_begin(&mut self, id: NodeId) -> bool {
         let known = self.known.get_mut(&id);
         known.is_some_and(|known| !core::mem::replace(&mut known.told, true))
@@ -212,8 +235,9 @@ impl Liveness {
 }
 
 impl Node {
-    /// Reports a partition when it begins: another node is silent, although it has not closed its
-    /// connection. Its machine may also have lost power.
+    /// Emits a `PartitionOccurred` event for a node that has stopped responding without closing its
+    /// connection. The event might be a false alarm, because a peer that has lost power looks the
+    /// same as a peer behind a network partition.
     pub(crate) fn handle_peer_silent(&mut self, now: Now, node: NodeId) {
         if self.liveness.tells_begin(node) {
             self.seen(now, node, MemberNews::PartitionOccurred);
@@ -231,12 +255,12 @@ impl Node {
         }
     }
 
-    /// Records that the link to another node is lost.
+    /// Notifies the failure detector that the link to another node has gone down.
     pub(crate) fn handle_line_lost(&mut self, now: Now, node: NodeId) {
         self.liveness.detector.handle_lost(now.instant, node.0);
     }
 
-    /// Sends a sign of life to another node that has asked for it.
+    /// Responds to a ping from another node.
     pub(crate) fn answer_ping(&mut self, now: Now, node: NodeId) {
         let (applied, boot) = (self.state.applied_index(), self.boot);
         let kept = u64::try_from(self.mac.backlog(now.instant)).ok();
@@ -247,7 +271,7 @@ impl Node {
         self.liveness.pulses.insert(node, pulse);
     }
 
-    /// On behalf of another node, asks a third node for a sign of life.
+    /// Handles an indirect probe: pings the node `target` on behalf of the node `asker`.
     pub(crate) fn handle_probe(&mut self, now: Now, asker: NodeId, target: NodeId) {
         if self.liveness.probes.len() < PROBES_MAX {
             let until = now.instant + self.liveness.probe_lasts;
@@ -260,7 +284,7 @@ impl Node {
         self.liveness.detector.handle_probe_answer(now.instant, target.0, via.0, true);
     }
 
-    /// Informs the failure detector which nodes are members.
+    /// Passes the current list of cluster members to the failure detector.
     pub(crate) fn watch_members(&mut self, now: Now) {
         let live = self.state.live_members().map(|(id, _)| id.0).collect();
         self.liveness.detector.set_members(now.instant, &live);
@@ -268,14 +292,16 @@ impl Node {
         self.liveness.changed_at.retain(|id, _| live.contains(&id.0));
     }
 
-    /// Does the work of the failure detector that is due now.
+    /// Lets the failure detector handle its timeouts, and discards indirect probes that have
+    /// expired.
     pub(crate) fn handle_silence(&mut self, now: Now) {
         self.liveness.detector.handle_timeout(now.instant);
         self.liveness.probes.retain(|(_, _, until)| now.instant <= *until);
     }
 
-    /// Sends the questions of the failure detector to other nodes, and reports the detector's
-    /// results. On the leader, this function also writes the status of members into the log.
+    /// Sends the failure detector's pings and indirect probes to other nodes, and publishes the
+    /// detector's findings as events. On the Raft leader, this function also proposes any necessary
+    /// changes to member statuses.
     pub(crate) fn watch_others(&mut self, now: Now) {
         while let Some(effect) = self.liveness.detector.poll_effect() {
             match effect {
@@ -301,7 +327,8 @@ impl Node {
         self.write_statuses(now);
     }
 
-    /// Reports the end of a partition that was too short for the log to notice.
+    /// Emits `PartitionHealed` after a brief network partition. This handles the case where the
+    /// partition ended before the cluster could mark the member as down.
     fn short_partition_ended(&mut self, now: Now, node: NodeId) {
         let Some(known) = self.liveness.known.get_mut(&node) else { return };
         if known.status == MemberStatus::Up && core::mem::take(&mut known.told) {
@@ -309,7 +336,8 @@ impl Node {
         }
     }
 
-    /// Counts and reports what this node alone has observed about another member.
+    /// Publishes a membership event that this node detected locally, such as a member falling
+    /// silent. This method also counts the event in the `tern_members_total` metric.
     fn seen(&mut self, now: Now, node: NodeId, event: MemberNews) {
         self.metrics.count(
             "tern_members_total",
@@ -336,8 +364,8 @@ impl Node {
         }
     }
 
-    /// Gives an event about a member to the readers of the API, and to the MQTT clients of this
-    /// node that can see the whole server.
+    /// Publishes a membership event to API clients and on this node's `$SYS` topics. Only MQTT
+    /// clients with server-wide access receive the event.
     fn publish(&mut self, now: Now, event: MemberEvent) {
         let own = name_of(&self.state, self.node);
         if let Ok(json) = serde_json::to_vec(&event)
@@ -349,7 +377,7 @@ impl Node {
         self.api.handle_member_event(event);
     }
 
-    /// Reports a change of a member that the log has decided.
+    /// Emits events after the cluster has committed a change to a member's status.
     pub(crate) fn member_changed(&mut self, now: Now, id: NodeId) {
         let Some(member) = self.state.member(id).cloned() else { return };
         for event in self.liveness.news(id, &member) {
@@ -357,7 +385,8 @@ impl Node {
                 return;
             };
             let (name, time) = (member.plate.name.clone(), self.state.now());
-            // A starting node applies old changes from the log again, and must not log them again.
+            // A booting node replays old Raft entries, and must not write log messages about those
+            // past changes a second time.
             if matches!(event, MemberNews::Down) && self.phase == Phase::Serving && id != self.node
             {
                 tracing::info!(node = name, "the cluster counts a member as down");
@@ -367,8 +396,9 @@ impl Node {
         }
     }
 
-    /// Reports which members have changed when a snapshot replaces the state. The node's first list
-    /// of members causes no report.
+    /// Emits events for the members whose status changed when this node installed a Raft snapshot.
+    /// If this node knew of no members before the snapshot, the method records each member's status
+    /// without emitting events.
     pub(crate) fn members_restored(&mut self, now: Now) {
         let first = self.liveness.known.is_empty();
         let ids: Vec<NodeId> = self.state.members().map(|(id, _)| id).collect();
@@ -385,7 +415,8 @@ impl Node {
         }
     }
 
-    /// On the leader, corrects each member status in the log that contradicts the failure detector.
+    /// Proposes a status change for each member whose status in the replicated state is out of
+    /// date. Only the Raft leader does this, based on its failure detector.
     fn write_statuses(&mut self, now: Now) {
         let leads = self.leader == Some(self.node) && self.quorum;
         if !leads || self.phase != Phase::Serving || self.state.feature_level() < MEMBERS_LEVEL {

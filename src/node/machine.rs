@@ -1,10 +1,11 @@
-//! The state machine of a node. The node's gateway sockets, LoRaWAN logic, MQTT broker and API all
-//! use one replicated state.
+//! The state machine of a node. A node's components (gateway handling, LoRaWAN logic, MQTT broker
+//! and API) all share one replicated state.
 //!
-//! Call [`Node::handle`] for each external event, and [`Node::apply`] for each log entry. Call
-//! [`Node::handle_timeout`] at the time that [`Node::poll_timeout`] returns. After each input, take
-//! all effects from [`Node::poll_effect`]. The parts of a node do not call each other. Only this
-//! module passes data between the parts of a node.
+//! Call [`Node::handle`] for each external event, and [`Node::apply`] for each committed Raft log
+//! entry. Call [`Node::handle_timeout`] at the time that [`Node::poll_timeout`] returns. After each
+//! input, call [`Node::poll_effect`] until it returns `None`. A node's components never call each
+//! other directly. This module routes all communication between the components, for example from
+//! gateway handling to the LoRaWAN logic.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -43,19 +44,20 @@ use crate::vault::Vault;
 use crate::views::{NodeFacts, StateView};
 use crate::watch::{Watch, WatchLine};
 
-/// Pause before the node repeats a failed proposal about itself.
+/// Delay before the node retries one of its own housekeeping proposals, such as the announcement
+/// that it has booted.
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// The initial data of a new cluster.
 #[derive(Clone, Debug)]
 pub struct Founding {
-    /// The cluster identifier on which the founders have agreed; `None` if this node must generate
-    /// the identifier.
+    /// The cluster ID that the founding nodes have agreed on; `None` if this node must generate the
+    /// ID.
     pub cluster_id: Option<Id>,
-    /// All founders of the cluster, each with its raft id.
+    /// All founding nodes of the cluster, each with its Raft ID.
     pub founders: Vec<(NodeId, Nameplate)>,
-    /// The cluster's name for people. The name is also the salt for the key that protects the links
-    /// between nodes.
+    /// The cluster's human-readable name. The cluster name is also the salt for deriving the key
+    /// that secures the links between nodes.
     pub cluster_name: String,
     /// The first user, who is a global administrator.
     pub admin: User,
@@ -68,52 +70,59 @@ pub struct Founding {
 pub struct Config {
     /// Raft id of the node.
     pub node: NodeId,
-    /// The vault, which encrypts and decrypts keys.
+    /// The vault that encrypts and decrypts stored keys.
     pub vault: Vault,
     /// Number of sockets that receive datagrams from gateways.
     pub listeners: u8,
-    /// Settings for the handling of frames.
+    /// Settings for LoRaWAN frame processing.
     pub mac: MacConfig,
     /// Settings of the MQTT broker.
     pub broker: BrokerConfig,
     /// Settings of the API.
     pub api: ApiSettings,
-    /// The name of the node, its key, and the address at which other nodes reach it.
+    /// The node's name, its public key, and the address at which other nodes can reach it.
     pub plate: Nameplate,
-    /// Data for the creation of a new cluster. The node uses this data only if the log is empty and
-    /// the node is one of the founders.
+    /// The data needed to create a new cluster. Only a founding node uses this data, and only while
+    /// its Raft log is empty.
     pub founding: Option<Founding>,
-    /// Data about the node that the API shows.
+    /// Information about this node, for display in the API.
     pub info: NodeInfo,
-    /// A node counts as down if no member has received a message from it for this time.
+    /// A node is considered down if no member has received a message from it for this long.
     pub ticktime: Duration,
-    /// How the node behaves as a member of its cluster.
+    /// Settings that control how the node behaves as a cluster member.
     pub rules: Rules,
 }
 
-/// Whether the node serves devices and clients.
+/// The node's lifecycle phase, which determines whether it serves devices and clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// The node has proposed to found the cluster, or has reported its start to the log. The node
-    /// waits for the reply of the log and does not serve yet.
+    /// The node has booted and is waiting for its first Raft proposal to be committed. A node's
+    /// first proposal tells the cluster that the node has booted. If no cluster exists yet, the
+    /// first proposal creates one instead. After the commit, the node starts serving gateways and
+    /// clients.
     Starting,
     Serving,
-    /// The node drains for an operator, or because its process is about to end.
+    /// The node is being taken out of service, either at an operator's request or because its
+    /// process is shutting down.
     Draining(Drain),
 }
 
-/// The state machine of one node. The module documentation explains how to use a node.
+/// The state machine of one node. The module documentation explains how to drive a `Node`.
 pub struct Node {
     pub(crate) node: NodeId,
     pub(crate) boot: u64,
-    /// State time of the copied data folder with which the node continues, if it is a copy.
+    /// This field is set if the node booted from a copy of a data folder. The value is the time at
+    /// which the copy was made, according to the cluster's replicated clock.
     pub(crate) copied_at: Option<WallTime>,
     pub(crate) vault: Vault,
     pub(crate) state: State,
     pub(crate) phase: Phase,
     pub(crate) quorum: bool,
     pub(crate) disk_full: bool,
-    /// Whether the node serves no gateways because another cluster serves the same devices.
+    /// Whether the node has stopped serving gateways because a second cluster manages the same
+    /// devices. Two clusters that serve the same device would send it conflicting downlinks. A
+    /// second cluster can arise if an operator restores a backup although the original cluster is
+    /// still running.
     pub(crate) halted: bool,
     pub(crate) gateways: Gateways,
     pub(crate) mac: Mac,
@@ -132,8 +141,8 @@ pub struct Node {
     pub(crate) watch: Watch,
     pub(crate) peers: Peers,
     pub(crate) liveness: Liveness,
-    /// The nodes that have requested downlinks from this node. The map key consists of the
-    /// gateway's EUI and the downlink id.
+    /// The downlinks that this node is sending on behalf of other nodes. Each value is the ID of
+    /// the requesting node. The map is keyed by gateway EUI and downlink ID.
     pub(crate) orders: BTreeMap<(GatewayEui, u32), NodeId>,
     pub(crate) leader: Option<NodeId>,
     pub(crate) plate: Nameplate,
@@ -147,11 +156,11 @@ impl core::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Creates a node with an empty state. After creating a node, the host must load a snapshot or
-    /// the log entries.
+    /// Creates a node with an empty state. To restore the node's state, the caller must load a
+    /// snapshot or apply the Raft log entries.
     ///
-    /// * `boot`: number of starts of this node, including the present one.
-    /// * `seed`: random bytes from the system, which are new for each start.
+    /// * `boot`: how many times this node has booted, including the current boot.
+    /// * `seed`: random bytes from the operating system, which must be fresh on every boot.
     pub fn new(config: Config, boot: u64, seed: [u8; 32]) -> Self {
         let mut rng = ChaCha20Rng::from_seed(seed);
         let mut draw = || {
@@ -207,7 +216,7 @@ impl Node {
         &self.state
     }
 
-    /// Returns the next piece of work for the host.
+    /// Returns the next action that the I/O layer must perform.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         let mut effect = self.effects.pop_front();
         if let Some(Effect::Propose(proposal)) = &mut effect {
@@ -216,7 +225,8 @@ impl Node {
         effect
     }
 
-    /// Returns when [`Self::handle_timeout`] must be called next, and the reason as a text.
+    /// Returns the time at which [`Self::handle_timeout`] must next be called, and a short string
+    /// that describes the reason.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let own = self.own_again.map(|(at, _)| (at, "own proposal"));
         let news = self.peers.paths.poll_timeout().map(|at| (at, "gateway paths"));
@@ -232,7 +242,7 @@ impl Node {
         parts.into_iter().flatten().min()
     }
 
-    /// Does all work of the node that is due now.
+    /// Runs all of the node's timers that have expired.
     pub fn handle_timeout(&mut self, now: Now) {
         let devices = state_view(now, &self.state, &self.vault, &self.gateways, &self.peers);
         self.mac.handle_timeout(now, &devices);
@@ -315,10 +325,10 @@ impl Node {
         self.settle(now);
     }
 
-    /// Applies a committed log entry to the state.
+    /// Applies a committed Raft log entry to the replicated state.
     ///
-    /// * Errors: [`ApplyError`]. After an error the node must stop, because it must never skip an
-    ///   entry.
+    /// * Errors: [`ApplyError`]. If an entry cannot be applied, the node must stop, because it must
+    ///   never skip a log entry.
     pub fn apply(
         &mut self,
         now: Now,
@@ -359,7 +369,7 @@ impl Node {
         Ok(AppliedRows { rows, drop_below, replies })
     }
 
-    /// Replaces the replicated state by the state from a snapshot.
+    /// Replaces the replicated state with the state from a snapshot.
     pub fn restore(&mut self, now: Now, state: State) {
         let before = self.state.next_event();
         let old = core::mem::replace(&mut self.state, state);
@@ -372,14 +382,15 @@ impl Node {
         self.settle(now);
     }
 
-    /// Records that the host has closed a new MQTT connection, because too many were open.
+    /// Records that the I/O layer has refused an MQTT connection because too many connections were
+    /// open.
     pub fn handle_refused_connection(&mut self, now: Now, peer: SocketAddr) {
         self.metrics.count("tern_network_total", "connection_over_limit");
         self.show(now, show::refused_connection(now, peer));
         self.settle(now);
     }
 
-    /// Counts a datagram that the network did not accept.
+    /// Counts a datagram that could not be sent.
     pub fn count_datagram_not_sent(&mut self) {
         self.metrics.count("tern_network_total", "datagram_not_sent");
     }
@@ -464,8 +475,8 @@ impl Node {
         let view = BrokerView { now, state: &self.state };
         let taken = self.broker.handle_proposal_failed(view, request, why)
             || self.api.handle_proposal_failed(request, why);
-        // The node does not repeat a failed proposal to change a member's status. The leader checks
-        // the member's status again later.
+        // If the failed proposal was a change to a member's status, do not retry it. The leader
+        // will check the member's status again later, and make a new proposal if necessary.
         self.own.retain(|name, own| *name != request || !matches!(own, Own::Status(..)));
         if !taken && self.own.contains_key(&request) {
             self.own_again = Some((now.instant + AGAIN_AFTER, request));
@@ -482,28 +493,30 @@ impl Node {
         self.advise_finish();
     }
 
-    /// Sets whether this node has left its cluster, and with it the accounts of its MQTT clients.
+    /// Sets whether this node has left its cluster. A node that has left no longer has the
+    /// cluster's MQTT accounts.
     pub const fn set_left(&mut self, left: bool) {
         self.broker.set_left(left);
     }
 
-    /// Stops serving gateways, or allows the node to serve gateways again.
+    /// Suspends or resumes this node's service to gateways.
     fn halt(&mut self, halted: bool) {
         self.halted = halted;
         self.announce();
     }
 
-    /// Informs the other nodes whether this node serves gateways.
+    /// Tells the other nodes whether this node is currently available to process uplinks.
     pub(crate) fn announce(&mut self) {
-        // With a full disk and without a leader, this node's log has stopped. Other nodes can still
-        // decide the frames that this node receives.
+        // A node with a full disk and no known leader cannot append to its Raft log. In that case
+        // the node reports itself as unavailable, and forwards uplinks from its gateways to other
+        // nodes for processing.
         let log_is_stopped = self.disk_full && self.leader.is_none();
         let serves = self.phase == Phase::Serving && !self.halted && !log_is_stopped;
         let serves = serves && !self.rules.witness;
         self.peers.set_serving(serves);
     }
 
-    /// Passes outputs between the parts of the node until no outputs are left.
+    /// Passes each component's output to the component that consumes it, until no output is left.
     fn settle(&mut self, now: Now) {
         loop {
             while let Some(output) = self.gateways.poll_output() {

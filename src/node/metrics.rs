@@ -1,5 +1,5 @@
-//! The metrics that a node collects while it works. The node counts everything that it refuses,
-//! with the reason. Histograms show how much time frames need.
+//! The metrics that a node collects while it runs. The node counts everything that it rejects,
+//! broken down by reason. Histograms record how long it takes to process uplinks.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use mac::Step;
 
 use crate::api::wire::{Metric, MetricKind, Sample};
 
-/// The names of the counters, with their help texts. The only label of each counter is `reason`.
+/// The names of the counters, with their help texts. Each counter has a single label, `reason`.
 const COUNTERS: [(&str, &str); 10] = [
     ("tern_downlinks_total", "Downlinks by result, and frames that were given up."),
     ("tern_gateway_refused_total", "Datagrams of gateways, and parts of them, that were refused."),
@@ -26,42 +26,47 @@ const COUNTERS: [(&str, &str); 10] = [
     ("tern_uplinks_refused_total", "Frames of devices that were refused, by reason."),
 ];
 
-/// Name of the gauge that shows whether the node is ready. For a node that has left its cluster,
-/// the host sets this gauge to 0.
+/// Name of the gauge that shows whether the node is ready. If the node is no longer a cluster
+/// member, the I/O layer reports `tern_ready` as 0.
 pub const READY: &str = "tern_ready";
 
-/// Upper limits of the buckets for the times of frames, in milliseconds.
+/// Upper bounds of the buckets in the uplink latency histograms, in milliseconds.
 ///
-/// By default, a node waits 200 ms for copies of a frame, and another 100 ms before it answers. The
-/// buckets up to 700 ms show any delay beyond the normal wait of 300 ms. The last four buckets end
-/// 200 ms before a receive window opens, because by default an answer must leave the node by then
-/// (`mac::GATEWAY_DELAY_DEFAULT`). The windows open 1 s and 2 s after a data frame, and 5 s and 6 s
-/// after a join-request (LoRaWAN Regional Parameters, RECEIVE_DELAY and JOIN_ACCEPT_DELAY).
+/// By default, a node spends 200 ms collecting copies of an uplink from different gateways. It then
+/// waits another 100 ms before it sends the downlink. At least 300 ms therefore normally pass
+/// between receiving an uplink and sending the downlink. The histogram buckets up to 700 ms reveal
+/// processing delays on top of this 300 ms wait. The last four bounds are the RX1 and RX2 deadlines
+/// for data uplinks and for join-requests. The histogram therefore shows how often a downlink
+/// misses its deadline. After a data uplink, the deadline is 800 ms for RX1 and 1,800 ms for RX2.
+/// After a join-request, the deadlines are 4,800 ms and 5,800 ms. By default, a downlink must leave
+/// the node 200 ms before its window opens (`mac::GATEWAY_DELAY_DEFAULT`). The receive windows open
+/// 1 s and 2 s after a data uplink, and 5 s and 6 s after a join-request (LoRaWAN Regional
+/// Parameters, RECEIVE_DELAY and JOIN_ACCEPT_DELAY).
 const FRAME_MS: [u64; 9] = [100, 250, 350, 500, 700, 800, 1_800, 4_800, 5_800];
 
-/// Counts durations in buckets. Several threads can use one histogram at the same time without a
-/// lock.
+/// A histogram of durations. The histogram is lock-free, and can be shared between threads.
 #[derive(Debug)]
 pub struct Histogram {
-    /// Upper limits of the buckets in milliseconds, in rising order. The last bucket has no limit
-    /// and is not in this list.
+    /// Upper bounds of the buckets in milliseconds, in ascending order. The last bucket is
+    /// unbounded, so it has no entry in this list.
     limits_ms: &'static [u64],
-    /// Number of measured durations in each bucket; each duration counts in exactly one bucket.
+    /// Number of observations in each bucket. The counts are not cumulative: each observation is
+    /// counted in exactly one bucket.
     counts: Vec<AtomicU64>,
-    /// Sum of all counted durations in microseconds.
+    /// Sum of all observed durations, in microseconds.
     sum_micros: AtomicU64,
 }
 
 impl Histogram {
-    /// Creates a histogram without durations.
+    /// Creates an empty histogram.
     ///
-    /// * `limits_ms`: upper limits of the buckets in milliseconds, in rising order.
+    /// * `limits_ms`: upper bounds of the buckets in milliseconds, in ascending order.
     pub fn new(limits_ms: &'static [u64]) -> Self {
         let counts = (0..=limits_ms.len()).map(|_| AtomicU64::new(0)).collect();
         Self { limits_ms, counts, sum_micros: AtomicU64::new(0) }
     }
 
-    /// Counts one duration.
+    /// Records one duration.
     pub fn observe(&self, duration: Duration) {
         let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         let bucket = self.limits_ms.partition_point(|limit| limit * 1_000 < micros);
@@ -73,7 +78,7 @@ impl Histogram {
 
     /// Returns the samples of the histogram, in the form that [`MetricKind::Histogram`] describes.
     ///
-    /// * `labels`: labels that every sample gets.
+    /// * `labels`: the labels to attach to every sample.
     pub fn samples(&self, labels: &[(&'static str, String)]) -> Vec<Sample> {
         let limits = self.limits_ms.iter().map(|limit| (number(*limit) / 1_000.0).to_string());
         let mut total = 0;
@@ -89,23 +94,24 @@ impl Histogram {
     }
 }
 
-/// Converts a count to the value of a sample. Counts above 2^53 are rounded.
+/// Converts an integer count to `f64`, the type of all metric values. Integers above 2^53 may lose
+/// precision in the conversion.
 #[expect(clippy::cast_precision_loss, reason = "2^53 of anything are enough")]
 pub fn number(count: impl TryInto<u64>) -> f64 {
     let count: u64 = count.try_into().unwrap_or(u64::MAX);
     count as f64
 }
 
-/// Makes a gauge without labels. If the value is not known, the gauge has no sample.
+/// Creates a gauge without labels. If `value` is `None`, the gauge has no sample.
 pub fn gauge(name: &'static str, help: &'static str, value: impl Into<Option<f64>>) -> Metric {
     let value: Option<f64> = value.into();
     let samples = value.into_iter().map(|value| (Vec::new(), value)).collect();
     Metric { name, help, kind: MetricKind::Gauge, samples }
 }
 
-/// Makes a gauge with one label.
+/// Creates a gauge with one label.
 ///
-/// * `values`: pairs of a label value and the measured number.
+/// * `values`: one `(label value, measurement)` pair for each sample.
 pub fn gauge_by(
     name: &'static str,
     help: &'static str,
@@ -116,7 +122,8 @@ pub fn gauge_by(
     Metric { name, help, kind: MetricKind::Gauge, samples }
 }
 
-/// The counters of a node, and the histograms of frame times. Each counter has a name and a reason.
+/// A node's counters and its uplink latency histograms. Each counter is identified by a metric name
+/// and a `reason` label.
 #[derive(Debug)]
 pub struct Metrics {
     counters: BTreeMap<(&'static str, &'static str), u64>,
@@ -149,7 +156,8 @@ impl Metrics {
         self.counters.get(&(name, reason)).copied().unwrap_or(0)
     }
 
-    /// Records the time from the first copy of a frame to `step`.
+    /// Records how long an uplink took to reach the processing step `step`, measured from the
+    /// arrival of its first copy.
     pub fn reached(&self, step: Step, after: Duration) {
         match step {
             Step::Accepted => self.accepted.observe(after),
@@ -157,7 +165,7 @@ impl Metrics {
         }
     }
 
-    /// Returns all counters for the web layer, which writes them as text.
+    /// Returns all counters, for the HTTP layer to render as text.
     pub fn export(&self) -> Vec<Metric> {
         let family = |(name, help): &(&'static str, &'static str)| {
             let lowest = (*name, "");
@@ -171,7 +179,7 @@ impl Metrics {
         COUNTERS.iter().map(family).collect()
     }
 
-    /// Returns the histograms of frame times for the web layer.
+    /// Returns the uplink latency histograms, for the HTTP layer to render.
     pub fn export_times(&self) -> [Metric; 2] {
         let family = |name, help, times: &Histogram| {
             let samples = times.samples(&[]);

@@ -1,5 +1,5 @@
-//! Handles messages from other nodes and lost links to them, and reports this node's gateways to
-//! the other nodes.
+//! Handles incoming messages from other nodes, and reacts when a link to another node goes down.
+//! Also tells the other nodes which gateways this node can reach.
 
 use bytes::Bytes;
 use clock::{Duration, Instant, Now};
@@ -15,12 +15,13 @@ use crate::machine::{Node, Phase, state_view};
 use crate::peers::{HandedOver, PathEntry, PeerMessage, SendOrder};
 use crate::show;
 
-/// Maximum number of downlinks for other nodes that still wait for a TX_ACK. If too many downlinks
-/// wait for a TX_ACK, the node forgets one of them.
+/// A peer can ask this node to send a downlink. This node then tracks the downlink until the
+/// gateway's TX_ACK arrives. This constant is the maximum number of tracked downlinks. If the table
+/// of tracked downlinks is full, the entry with the lowest key is evicted to make room.
 const ORDERS_MAX: usize = 16_384;
 
 impl Node {
-    /// Handles a new or a lost link to another node.
+    /// Called when the link to another node comes up or goes down.
     pub(crate) fn handle_peer_line(&mut self, now: Now, node: NodeId, up: bool, transit: Duration) {
         tracing::debug!(node = node.0, up, "link to a peer");
         if up {
@@ -92,7 +93,8 @@ impl Node {
                     self.tell_hearing_to(from);
                     self.tell_paths(now.instant, from, None);
                 }
-                // A node that drains still decides and answers the frames that it has accepted.
+                // A peer that is gracefully going out of service finishes its own in-flight
+                // uplinks, so this node must not take them over.
                 if !serving && !self.peers.finishes(from) {
                     self.node_lost(now, from);
                 }
@@ -100,8 +102,8 @@ impl Node {
         }
     }
 
-    /// Sends a downlink for another node over a gateway of this node. Refuses the downlink if the
-    /// gateway sends another frame at the same time.
+    /// Sends a downlink through one of this node's gateways, on behalf of another node. Rejects the
+    /// downlink if the gateway is already scheduled to transmit another frame at that time.
     fn handle_order(&mut self, now: Now, from: NodeId, order: SendOrder) {
         let downlink = order.build();
         let (gateway, downlink_id) = (downlink.gateway, downlink.downlink_id);
@@ -145,8 +147,9 @@ impl Node {
         }
     }
 
-    /// Informs `mac` about a frame that another node has proposed and the log has accepted. This
-    /// node does not propose a frame that another node has already proposed.
+    /// Notifies this node's LoRaWAN component (`mac`) when the cluster commits an uplink that
+    /// another node proposed. If a gateway also delivered the same uplink to this node, this node
+    /// no longer needs to propose its own copy.
     pub(crate) fn handle_others_frame(&mut self, now: Now, command: &Command, reply: &Reply) {
         if let (Command::AcceptUplink(accept), Reply::Uplink(reply)) = (command, reply)
             && accept.home != self.node
@@ -192,8 +195,8 @@ impl Node {
         self.peers.paths.note_own(now.instant, gateway, moved);
     }
 
-    /// Informs the other nodes about changes of this node's gateways, and sends all waiting
-    /// messages.
+    /// Notifies the other nodes if this node's list of reachable gateways has changed. This method
+    /// also sends all queued peer messages.
     pub(crate) fn tell_peers(&mut self, now: Now) {
         let news = self.peers.paths.take_news(now.instant);
         if !news.is_empty() {
@@ -207,8 +210,8 @@ impl Node {
         }
     }
 
-    /// Informs another node about the gateways in `only`; `None` stands for all gateways of this
-    /// node.
+    /// Tells another node how recently this node has heard from each of its gateways. If `only` is
+    /// `Some`, the message includes just the listed gateways.
     fn tell_paths(&mut self, now: Instant, to: NodeId, only: Option<&[GatewayEui]>) {
         let millis = |at: Instant| u64::try_from(now.since(at).as_millis()).unwrap_or(u64::MAX);
         let entry = |(gateway, known): (GatewayEui, KnownGateway)| PathEntry {
@@ -228,23 +231,26 @@ impl Node {
         }
     }
 
-    /// Handles a change in the list of members or in the data about a member.
+    /// Called when a member is added to the cluster, removed from it, or updated.
     pub(crate) fn members_changed(&mut self, now: Now) {
         self.watch_members(now);
         self.note_healing(now.instant);
         self.broker.handle_members(BrokerView { now, state: &self.state });
         self.tell_hearing(now);
-        // Keep the data about nodes that are not in the member list. A node that is not in the list
-        // might be a new member whose log entry this node has not applied yet. The host reports
-        // each new link only once, so deleted data about a node would stay lost.
+        // Forget a peer's connection status only if the cluster has explicitly removed that peer.
+        // Do not forget a peer just because it is missing from the member list. The peer might have
+        // just joined the cluster, in a log entry that this node has not applied yet. The I/O layer
+        // notifies this node when a peer connects, and never repeats the notification. If this node
+        // forgot a connected peer, it would wrongly consider that peer disconnected.
         let state = &self.state;
         self.peers.retain(|node| state.member(node).is_none_or(store::Member::is_live));
         self.effects.push_back(Effect::MembersChanged);
         self.advise_finish();
     }
 
-    /// Logs once that all members know a higher feature level than the log uses. Only an operator
-    /// raises the level, because an older version of Tern cannot run afterwards.
+    /// Logs a one-time warning if all members run a new version of Tern, but the cluster has not
+    /// enabled that version's features yet. New features are never enabled automatically, because
+    /// raising the cluster's feature level rules out a downgrade to an older version of Tern.
     pub(crate) fn advise_finish(&mut self) {
         let known = self.state.live_members().map(|(_, member)| member.feature_level).min();
         let is_due = self.phase == Phase::Serving && known > Some(self.state.feature_level());

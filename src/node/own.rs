@@ -1,5 +1,5 @@
-//! The proposals of a node about itself and about the other members, such as the report of its
-//! start.
+//! The Raft proposals that a node makes on its own initiative. For example, a node announces that
+//! it has booted, and the leader updates the members' statuses.
 
 use clock::{Now, WallTime};
 use rand_chacha::rand_core::Rng as _;
@@ -8,28 +8,33 @@ use store::{Command, MemberStatus, NodeId, Proposal, Reply, RequestId};
 use crate::effect::Effect;
 use crate::machine::{Founding, Node, Phase};
 
-/// The highest feature level of the log that this program knows.
+/// The highest cluster feature level that this version of Tern supports.
 const FEATURE_LEVEL: u32 = store::limits::FEATURE_LEVEL;
 
-/// A proposal about the node itself, not about a device or a client.
+/// A housekeeping proposal: one that the node makes on its own initiative, rather than on behalf of
+/// a device or a client.
 #[derive(Clone, Debug)]
 pub(crate) enum Own {
     Found(Box<Founding>),
     Boot,
-    /// Skip downlink counter values, because the node continues with a copied data folder.
+    /// Skip ahead in the downlink frame counters. The node has booted from a copy of its data
+    /// folder. The original node might have kept running after the copy was made, and used more
+    /// downlink frame counters. The node cannot tell which counter values were used, so it skips
+    /// ahead to avoid reusing any of them.
     Skip(WallTime),
-    /// Write a log entry that changes nothing, so that time passes in the state.
+    /// Commit a no-op log entry. The cluster's replicated clock advances only when an entry is
+    /// committed.
     Tick,
-    /// Report that none of this node's frames waits. The number is the index of the last log entry
-    /// that this node has applied.
+    /// Report that this node has no uncommitted uplinks left. The value is the index of the last
+    /// Raft log entry that this node has applied.
     Settled(u64),
-    /// Change the status of a member in the log, because the failure detector has found another
-    /// status.
+    /// Change a member's status in the replicated state to match the failure detector's findings.
     Status(NodeId, MemberStatus),
 }
 
 impl Node {
-    /// Records whether the log decides, and reports the start of this node to the log.
+    /// Records whether the Raft log currently accepts proposals. The first time a leader is known,
+    /// this method also proposes a log entry that announces this node's boot.
     pub(crate) fn handle_quorum(&mut self, now: Now, available: bool, disk_full: bool) {
         self.quorum = available;
         self.disk_full = disk_full;
@@ -37,12 +42,14 @@ impl Node {
         self.mac.handle_quorum(now, available);
         self.cut_off.handle_leader(now, self.leader.is_some());
         self.announce();
-        // The log accepts the start of a node even if too many disks are full.
+        // Announce this node's boot to the cluster even if a full disk is blocking normal
+        // proposals. Boot announcements (`Boot` commands) are exempt from the restriction on
+        // writing to a full disk.
         if self.leader.is_none() || self.cut_off.has_reported || !self.own.is_empty() {
             return;
         }
-        // If no cluster exists yet, this node proposes to found it. If another founder has created
-        // the cluster, this node only reports its own start to the log.
+        // If no cluster exists yet, this node proposes creating one. If another founding node has
+        // already created the cluster, this node just announces that it has booted.
         let own = match self.founding.take() {
             Some(founding) if self.state.cluster().is_none() => Own::Found(founding),
             Some(_) | None => self.first_report(),
@@ -50,7 +57,8 @@ impl Node {
         self.ask(own);
     }
 
-    /// Makes a proposal about this node itself.
+    /// Proposes a command on the node's own behalf, under a new request ID. For example, a node
+    /// uses this method to announce its boot to the cluster.
     pub(crate) fn ask(&mut self, own: Own) {
         let mut name = [0; 16];
         self.rng.fill_bytes(&mut name);
@@ -76,7 +84,8 @@ impl Node {
                 Command::Boot { node, boot, feature_level: FEATURE_LEVEL, plate }
             }
             Some(Own::Skip(copied_at)) => Command::SkipNumbers(*copied_at),
-            // Every version of Tern reads this command, and the present level changes nothing.
+            // As a no-op, set the feature level to the value that it already has. Every version of
+            // Tern understands this command.
             Some(Own::Tick) => Command::RaiseFeatureLevel(self.state.feature_level()),
             Some(Own::Settled(index)) => Command::Settled { node: self.node, index: *index },
             Some(Own::Status(node, status)) => {
@@ -87,10 +96,11 @@ impl Node {
         self.effects.push_back(Effect::Propose(Proposal { request, command }));
     }
 
-    /// Handles the log's reply to a proposal of this node about itself.
+    /// Handles the result of one of this node's housekeeping proposals.
     pub(crate) fn own_reply(&mut self, request: RequestId, reply: &Reply) {
         match (self.own.remove(&request), reply) {
-            // The cluster now exists. Either this node or another founder has created the cluster.
+            // The cluster now exists. It does not matter whether this node or another founding node
+            // created the cluster.
             (Some(Own::Found(_) | Own::Skip(_)), _) => self.ask(Own::Boot),
             (Some(Own::Boot), Reply::Refused(refusal)) => {
                 self.effects.push_back(Effect::Fatal(refusal.to_string()));

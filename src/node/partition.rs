@@ -1,5 +1,5 @@
-//! Tells the other nodes whom this node hears, and forms a picture of the whole cluster from what
-//! they say.
+//! Detects network partitions. Each node reports which members it can reach, and combines the other
+//! nodes' reports into a view of the whole cluster's connectivity.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,19 +14,21 @@ use crate::machine::Node;
 use crate::peers::{PeerMessage, Peers};
 use crate::rules::{HealMode, Rules};
 
-/// What this node knows about the lines between all nodes.
+/// Tracks the connectivity between cluster members, in order to detect network partitions.
 #[derive(Debug, Default)]
 pub(crate) struct Partition {
-    /// The members that each other node hears, as it has last said. A node that starts gets these
-    /// reports before it knows the members, so reports of unknown nodes count as well.
+    /// Each peer's most recently reported list of reachable members. Reports from nodes that are
+    /// not known members are stored too, because a booting node can receive reports before it has
+    /// loaded the member list.
     others: BTreeMap<NodeId, BTreeSet<NodeId>>,
-    /// The members that this node has last reported to the others.
+    /// The list of reachable members in this node's most recent report to its peers.
     told: BTreeSet<NodeId>,
-    /// Time since which some members do not hear each other.
+    /// The time at which the current network partition was first noticed; `None` if all members can
+    /// reach each other.
     since: Option<WallTime>,
 }
 
-/// The lines between the nodes, as this node sees them.
+/// This node's view of the network connectivity between the cluster's members.
 #[derive(Clone, Copy)]
 pub(crate) struct Picture<'a> {
     pub(crate) node: NodeId,
@@ -38,7 +40,7 @@ pub(crate) struct Picture<'a> {
 }
 
 impl Picture<'_> {
-    /// The members that this node hears, including itself.
+    /// Returns the members that this node can reach, including itself.
     fn heard(&self) -> BTreeSet<NodeId> {
         let live = self.state.live_members().map(|(id, _)| id);
         live.filter(|id| *id == self.node || self.peers.is_within_reach(*id)).collect()
@@ -57,7 +59,7 @@ impl Picture<'_> {
         sides(&members, &self.views())
     }
 
-    /// Describes the lines for people.
+    /// Returns a description of the cluster's network connectivity, for display to operators.
     pub(crate) fn info(&self) -> PartitionInfo {
         let name = |id: &u64| {
             let member = self.state.member(NodeId(*id));
@@ -96,7 +98,7 @@ impl Node {
         Picture { node: *node, state, peers, partition, leader: *leader, rules: *rules }
     }
 
-    /// Tells the others whom this node hears, if that has changed.
+    /// Sends this node's list of reachable members to the other nodes, if the list has changed.
     pub(crate) fn tell_hearing(&mut self, now: Now) {
         let heard = self.picture().heard();
         if heard != self.partition.told {
@@ -108,7 +110,7 @@ impl Node {
         self.partition.since = (!is_whole).then_some(since);
     }
 
-    /// Tells one node whom this node hears, because the link to it is new.
+    /// Sends this node's list of reachable members to a node that has just connected.
     pub(crate) fn tell_hearing_to(&mut self, node: NodeId) {
         let nodes = self.picture().heard().into_iter().collect();
         self.peers.tell(node, PeerMessage::Hears { nodes });

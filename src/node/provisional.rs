@@ -1,8 +1,11 @@
-//! Tells the clients of a node without a quorum about frames that still wait for the log, if
-//! `minority.events` is `provisional`.
+//! Lets a node without a quorum publish uplinks over MQTT before they are committed. Each of these
+//! early events is marked as *provisional*, because the cluster might still reject the uplink. To
+//! publish uplinks before they are committed, set `minority.events = "provisional"` in the
+//! configuration.
 //!
-//! A provisional event has the identifier of the later event. When the log has decided, exactly one
-//! more event follows: `confirmed`, or `withdrawn` if the frame does not become an event.
+//! If the cluster later accepts the uplink, a regular event follows the provisional one and has the
+//! same event ID. The node later publishes exactly one outcome event: `confirmed` if the cluster
+//! accepts the uplink, or `withdrawn` if it does not.
 
 use std::sync::Arc;
 
@@ -23,7 +26,8 @@ impl Node {
         Id(event_id(cluster, dev_eui, EventKind::Up, &source))
     }
 
-    /// Publishes an uplink that the log has not accepted yet.
+    /// Publishes an uplink over MQTT before the cluster has committed it, and marks the event as
+    /// provisional.
     pub(crate) fn tell_provisional(&mut self, now: Now, accept: &AcceptUplink) {
         let Some(device) = self.state.device(accept.dev_eui).filter(|_| self.rules.provisional)
         else {
@@ -60,9 +64,12 @@ impl Node {
         self.tell_here(now, &event_json::topic(&row), &body);
     }
 
-    /// Publishes what has become of an uplink that was published before the log's decision.
+    /// Publishes a `confirmed` or `withdrawn` event for an uplink that this node published before
+    /// it was committed.
     ///
-    /// * `outcome`: whether the uplink has become an event; `None` if it was not published before.
+    /// * `outcome`: `Some(true)` if the cluster accepted the uplink, and `Some(false)` if the
+    ///   cluster rejected it. `None` means that this node did not publish the uplink ahead of its
+    ///   commit, so there is nothing to confirm or withdraw.
     pub(crate) fn tell_outcome(&mut self, now: Now, name: &FrameName, outcome: Option<bool>) {
         let device = self.state.device(name.dev_eui).filter(|_| self.rules.provisional);
         let (Some(device), Some(accepted)) = (device, outcome) else { return };

@@ -1,6 +1,6 @@
-//! Passes messages between the gateway sockets, the crate `mac` and the other nodes. Uplinks go
-//! from the sockets to `mac`. A downlink goes from `mac` to the node with the gateway's latest
-//! PULL_DATA.
+//! Passes messages between the gateway sockets, the LoRaWAN MAC layer (the `mac` crate) and the
+//! other nodes. Uplinks flow from the gateway sockets to the MAC layer. Each downlink from the MAC
+//! layer is routed to the node that received the gateway's most recent PULL_DATA.
 
 use std::collections::BTreeMap;
 
@@ -54,8 +54,9 @@ impl Node {
                 }
                 None => self.mac.handle_tx_ack(now, ack),
             },
-            // A missing TX_ACK needs no action here. Before a missing TX_ACK is reported, the crate
-            // `mac` has already tried the next gateway or receive window.
+            // The gateway has not sent a TX_ACK in time. Do not retry the downlink here. The MAC
+            // layer has its own timeout, and has already moved on to the next gateway or receive
+            // window.
             Output::TxSilent { gateway, downlink_id } => {
                 self.orders.remove(&(gateway, downlink_id));
                 self.metrics.count("tern_downlinks_total", "no_tx_ack");
@@ -131,8 +132,8 @@ impl Node {
         self.effects.push_back(Effect::Propose(Proposal { request, command }));
     }
 
-    /// Sends a downlink to its gateway. If another node has the latest PULL_DATA of the gateway,
-    /// this node asks that node to send the downlink.
+    /// Sends a downlink to its gateway. If another node received the gateway's most recent
+    /// PULL_DATA, this node asks that node to send the downlink.
     fn send(&mut self, now: Now, downlink: &Downlink) {
         let gateway = downlink.gateway;
         let own = self.gateways.known(gateway).and_then(|known| known.path_at);
@@ -150,8 +151,8 @@ impl Node {
         }
     }
 
-    /// Sends a downlink from a socket of this node. Returns false if this node cannot send the
-    /// downlink.
+    /// Sends a downlink through one of this node's own sockets. Returns false if this node cannot
+    /// send the downlink.
     pub(crate) fn send_here(&mut self, now: Now, downlink: &Downlink) -> bool {
         let settings = self.state.gateway(downlink.gateway).map(settings_of).unwrap_or_default();
         match self.gateways.send(now.instant, downlink, settings) {
@@ -166,8 +167,8 @@ impl Node {
         }
     }
 
-    /// Publishes a `log` event only to the clients of this node. The event is not stored in the
-    /// event log.
+    /// Publishes an MQTT event of type `log`, but only to this node's own clients. The event is not
+    /// stored in the replicated event log.
     fn notice(&mut self, now: Now, event: &LogEvent) {
         let Some(device) = self.state.device(event.dev_eui) else { return };
         let info = self.state.device_info(device);

@@ -1,11 +1,12 @@
-//! Reads numbers, flags, texts and base64 in the different forms in which people, editors and
-//! scripts write them. The settings, the environment, the command line, REST, MQTT and files all
-//! use these functions.
+//! Lenient parsers for numbers, booleans, text and base64. The parsers accept the different ways in
+//! which people, editors and scripts write the same value. Tern uses these parsers for settings,
+//! environment variables, command-line arguments, REST requests, MQTT messages and files.
 //!
-//! The functions refuse ambiguous values. The functions accept at least every form that protobuf's
-//! JSON mapping allows (<https://protobuf.dev/programming-guides/json/>). For example, a number can
-//! be written as a text, and base64 can have either alphabet, with or without padding. The parsers
-//! for EUIs, addresses and keys are in the crate `lorawan`.
+//! The parsers reject input that could mean more than one thing, such as the number `1,000`. Any
+//! value that is valid in protobuf's JSON mapping is accepted
+//! (<https://protobuf.dev/programming-guides/json/>). For example, a number can be written as a
+//! string, and base64 can use the standard or the URL-safe alphabet, with or without padding. The
+//! parsers for EUIs, addresses and keys are in the crate `lorawan`.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -29,8 +30,9 @@ pub enum TextError {
 
 /// Reads the text of a file or an HTTP body, in UTF-8 or UTF-16, with or without a byte order mark.
 ///
-/// * UTF-16 without a byte order mark is recognised by its first character, which must be ASCII. In
-///   JSON, TOML and CSV, the first character is nearly always ASCII (RFC 4627 §3).
+/// * UTF-16 without a byte order mark is recognised by its first character, which must be ASCII.
+///   This heuristic works because JSON, TOML and CSV documents nearly always begin with an ASCII
+///   character (RFC 4627 §3).
 /// * Errors: [`TextError`]. The error message tells the user what to do.
 pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     match bytes {
@@ -56,8 +58,8 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'static, str>, Te
     text.map(Cow::Owned).map_err(|_| TextError::Utf16)
 }
 
-/// Decodes base64 in the standard alphabet or in the one for URLs, with or without padding. White
-/// space is ignored.
+/// Decodes base64 in the standard or the URL-safe alphabet, with or without padding. White space is
+/// ignored.
 pub fn base64(text: &str) -> Option<Vec<u8>> {
     let plain = |letter: char| match letter {
         '-' => '+',
@@ -73,21 +75,21 @@ pub fn base64(text: &str) -> Option<Vec<u8>> {
     STANDARD_NO_PAD.decode(letters).ok()
 }
 
-/// Reads a whole number from a text. For example, `7`, ` 7 `, `7.0` and `7e0` all mean 7.
+/// Parses an integer from a string. For example, `7`, ` 7 `, `7.0` and `7e0` all mean 7.
 pub fn whole(text: &str) -> Option<i128> {
     let text = text.trim();
     text.parse().ok().or_else(|| whole_of_float(text.parse().ok()?))
 }
 
-/// Converts a float without a fraction to a whole number. Some programs write whole numbers with a
+/// Converts a float with no fractional part to an integer. Some programs write integers with a
 /// decimal point.
 pub(crate) fn whole_of_float(number: f64) -> Option<i128> {
-    // Above 2^53, several whole numbers have the same float, so the value would be ambiguous.
+    // Above 2^53, several integers round to the same float, so the value would be ambiguous.
     let exact = number.fract() == 0.0 && number.abs() <= 9_007_199_254_740_992.0;
     exact.then(|| format!("{number:.0}").parse().ok()).flatten()
 }
 
-/// Reads a yes-or-no value from a text: `true`, `false`, `1` or `0`, in upper or lower case.
+/// Parses a boolean from a string: `true`, `false`, `1` or `0`, in upper or lower case.
 pub fn yes_or_no(text: &str) -> Option<bool> {
     match text.trim() {
         "1" => Some(true),
@@ -98,8 +100,9 @@ pub fn yes_or_no(text: &str) -> Option<bool> {
     }
 }
 
-/// Reads a duration like `200ms`, `5s`, `10m`, `2h` or `7d`. A number without a unit is an error,
-/// because settings range from milliseconds to days.
+/// Reads a duration like `200ms`, `5s`, `10m`, `2h` or `7d`. A number without a time unit is
+/// rejected. There is no sensible default unit, because Tern's duration settings range from
+/// milliseconds to days.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let why = || format!("`{text}` is not a duration like 200ms, 5s, 10m, 2h or 7d");
     let split = text.find(|character: char| !character.is_ascii_digit()).ok_or_else(why)?;
@@ -116,7 +119,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     count.checked_mul(millis).map(Duration::from_millis).ok_or_else(why)
 }
 
-/// Writes a duration in the largest unit that gives a whole number, like `5m`.
+/// Formats a duration in the largest unit that gives a whole number, like `5m`.
 pub fn duration_text(duration: Duration) -> String {
     let millis = duration.as_millis();
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];

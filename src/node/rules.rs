@@ -1,35 +1,42 @@
-//! How a node behaves as a member of its cluster.
+//! Settings that control how a node behaves as a cluster member.
 
 use clock::Duration;
 use cluster::autoclean;
 
 use crate::reading;
 
-/// What the leader does when a member that was cut off is back.
+/// Selects how a member recovers when it reconnects after a network partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HealMode {
-    /// The member fetches what it has missed, and proposes its frames. No gateway and no client is
-    /// disconnected.
+    /// The reconnected member catches up on the Raft log, and proposes the uplinks that it buffered
+    /// during the partition. No gateways or clients are disconnected.
     #[default]
     Merge,
-    /// The member also starts its services anew. Members do this one after the other.
+    /// The reconnected member catches up on the Raft log. The member also proposes the uplinks that
+    /// it buffered during the partition. The leader also tells the member to restart. If several
+    /// members have reconnected, they restart one at a time.
     Reboot,
 }
 
-/// The settings of a node as a member of its cluster.
+/// Settings that control how a node behaves as a cluster member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// Whether the node only votes: it serves no gateway, no client and no device.
+    /// Whether the node is a witness, which votes in Raft but serves no gateways, clients or
+    /// devices.
     pub witness: bool,
-    /// When the leader cleans members that are away. An operator can change these rules for the
-    /// whole cluster.
+    /// Controls how long a member can be unreachable before the leader stops expecting it to
+    /// return. The leader then sets the member's status to `Cleaned`. An operator can override
+    /// these rules for the whole cluster.
     pub autoclean: autoclean::Rules,
-    /// Time from the return of a member until the leader lets it start its services anew; `None` if
-    /// it never does.
+    /// After a network partition heals, the leader can optionally tell the members that were cut
+    /// off to restart. This field is the delay before the leader requests the restart. The delay
+    /// only applies with `HealMode::Reboot`. A value of `None` disables these automatic restarts.
     pub autoheal: Option<Duration>,
-    /// What happens to a member that is back.
+    /// Selects how a member recovers when it reconnects after a network partition.
     pub heal_mode: HealMode,
-    /// Whether clients of this node get the events of frames that still wait for the log.
+    /// Whether this node publishes uplinks to its MQTT clients before the cluster commits them. An
+    /// uplink event that is published before the commit is marked `provisional`, because the
+    /// cluster might still reject the uplink.
     pub provisional: bool,
 }
 
@@ -45,9 +52,10 @@ impl Default for Rules {
     }
 }
 
-/// Reads the setting `cluster.autoclean`: a duration, or `0` or `off`.
+/// Parses the `cluster.autoclean` setting as a duration. The values `0` and `off` disable the
+/// timeout, so the cluster waits indefinitely for an unreachable member.
 ///
-/// * Errors: a text that says which values are possible.
+/// * Errors: if `text` is not a valid value, returns a message that describes the valid values.
 pub fn read_autoclean(text: &str) -> Result<Duration, String> {
     if matches!(text.trim().to_ascii_lowercase().as_str(), "0" | "off") {
         return Ok(Duration::ZERO);

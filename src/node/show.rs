@@ -1,5 +1,7 @@
-//! Converts reports from the parts of the node into lines of the live view. A line says what the
-//! server has decided. If the operator can solve a problem, the line also says how.
+//! Formats reports from the node's components as lines for the live view, which is a real-time
+//! activity feed for operators. Each line describes one thing that the server did, such as
+//! accepting an uplink or rejecting a datagram. If a line describes a problem that the operator can
+//! fix, the line also suggests a remedy.
 
 use std::net::SocketAddr;
 
@@ -13,14 +15,14 @@ use store::State;
 use crate::broker::Note;
 use crate::watch::{WatchLevel, WatchLine};
 
-/// Puts the name of the device in front of a line. Lines without a device get the name of the
-/// gateway.
+/// Prefixes a line in the activity feed with the name of the device that the line is about. If the
+/// line is about a gateway rather than a device, the prefix is the gateway's name.
 pub(crate) fn name(state: &State, line: &mut WatchLine) {
     let device = line.dev_eui.and_then(|dev_eui| state.device(dev_eui));
     let name = match (device, line.dev_eui) {
         (Some(device), _) => Some(&device.name),
-        // An unregistered device has no name. The text of the line already contains the device's
-        // DevEUI.
+        // An unregistered device has no name. No prefix is needed, because the message already
+        // contains the DevEUI.
         (None, Some(_)) => None,
         (None, None) => line.gateway_id.and_then(|id| state.gateway(id)).map(|one| &one.name),
     };
@@ -29,11 +31,13 @@ pub(crate) fn name(state: &State, line: &mut WatchLine) {
     }
 }
 
-/// Makes the live view line about a frame that this node has refused without asking the cluster.
+/// Builds the activity feed entry for a frame that this node rejected without consulting the
+/// cluster.
 pub(crate) fn refused_uplink(now: Now, gateway: GatewayEui, error: &UplinkError) -> WatchLine {
     let kind = if is_join(error) { "join" } else { "uplink" };
-    // A frame with a wrong MIC can come from a device of another network with the same address. The
-    // operator therefore need not act on every wrong MIC.
+    // A frame with an invalid MIC might simply come from another network's device that has the same
+    // DevAddr. Traffic from other networks is normal, so an invalid MIC is shown as a note rather
+    // than as a problem.
     let is_wrong = error.remedy().is_some() && !matches!(error, UplinkError::Mic { .. });
     let level = if is_wrong { WatchLevel::Bad } else { WatchLevel::Note };
     let mut line = WatchLine::new(now, kind, level, error.to_string());
@@ -58,7 +62,7 @@ const fn is_join(error: &UplinkError) -> bool {
     )
 }
 
-/// Makes the live view line that tells what the server did with a frame.
+/// Describes what the server did with a frame, for the operator's activity feed.
 pub(crate) fn verdict(now: Now, verdict: &Verdict) -> WatchLine {
     let (kind, level, remedy) = match &verdict.what {
         What::Accepted { .. } | What::Late { .. } => ("uplink", WatchLevel::Good, None),
@@ -127,7 +131,8 @@ const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
     }
 }
 
-/// Makes the live view's line about a datagram that the node has refused completely or in part.
+/// Describes a datagram that the node rejected in whole or in part, for the operator's activity
+/// feed.
 pub(crate) fn refused_datagram(
     now: Now,
     from: SocketAddr,
@@ -149,7 +154,7 @@ pub(crate) fn refused_datagram(
     line
 }
 
-/// Makes a live view line about an unregistered gateway.
+/// Reports an unregistered gateway in the operator's activity feed.
 pub(crate) fn unknown_gateway(now: Now, gateway: GatewayEui, from: SocketAddr) -> WatchLine {
     let verdict = format!("unknown gateway {gateway} from {from}");
     let mut line = WatchLine::new(now, "gateway", WatchLevel::Bad, verdict);
@@ -158,7 +163,8 @@ pub(crate) fn unknown_gateway(now: Now, gateway: GatewayEui, from: SocketAddr) -
     line
 }
 
-/// Makes the live view line about a new downlink address of a gateway.
+/// Creates a line for the operator's activity feed, saying that a gateway's downlinks now go to a
+/// new UDP address.
 pub(crate) fn path_changed(now: Now, gateway: GatewayEui, address: SocketAddr) -> WatchLine {
     let verdict = format!("downlinks go to {address}");
     let mut line = WatchLine::new(now, "gateway", WatchLevel::Good, verdict);
@@ -166,7 +172,8 @@ pub(crate) fn path_changed(now: Now, gateway: GatewayEui, address: SocketAddr) -
     line
 }
 
-/// Makes the live view's line about two packet forwarders with the same gateway EUI.
+/// Creates a line for the operator's activity feed, warning that two packet forwarders use the same
+/// gateway EUI.
 pub(crate) fn twins(now: Now, gateway: GatewayEui, [one, other]: [SocketAddr; 2]) -> WatchLine {
     let verdict = format!(
         "two gateways have the ID {gateway}, at {one} and {other}: each answers the devices that \
@@ -180,8 +187,8 @@ pub(crate) fn twins(now: Now, gateway: GatewayEui, [one, other]: [SocketAddr; 2]
     line
 }
 
-/// Makes the live view line about a refused MQTT connection: too many connections were already
-/// open.
+/// Creates a line for the operator's activity feed, saying that an MQTT connection was refused
+/// because too many were already open.
 pub(crate) fn refused_connection(now: Now, peer: SocketAddr) -> WatchLine {
     let verdict = format!("{peer}: closed, too many connections are open");
     let mut line = WatchLine::new(now, "mqtt", WatchLevel::Bad, verdict);
@@ -189,8 +196,8 @@ pub(crate) fn refused_connection(now: Now, peer: SocketAddr) -> WatchLine {
     line
 }
 
-/// Makes the live view's line about an event of an MQTT client. Returns `None` if the client has
-/// disconnected normally.
+/// Describes something that happened to an MQTT client, for the operator's activity feed. Returns
+/// `None` for a normal client disconnect.
 pub(crate) fn broker(now: Now, note: &Note) -> Option<WatchLine> {
     let (level, verdict) = match note {
         Note::Ended { cause: CloseCause::ClientLeft { reason: ReasonCode::Success }, .. } => {
@@ -216,8 +223,7 @@ pub(crate) fn broker(now: Now, note: &Note) -> Option<WatchLine> {
     Some(WatchLine::new(now, "mqtt", level, verdict))
 }
 
-/// Returns the counter for an event of an MQTT client: the metric's name and the value of its label
-/// `reason`.
+/// Returns the metric name and the `reason` label under which an MQTT client event is counted.
 pub(crate) const fn note_metric(note: &Note) -> (&'static str, &'static str) {
     match note {
         Note::Ended { cause, .. } => ("tern_mqtt_closed_total", cause.name()),
@@ -239,8 +245,8 @@ pub(crate) const fn log_level(level: mac::LogLevel) -> store::LogLevel {
     }
 }
 
-/// Converts the code of a `log` event to the type that the event log stores. The type in the crate
-/// `mac` has fewer codes than the stored type.
+/// Converts a `mac::LogCode` to the equivalent `store::LogCode`, for storage in the event log.
+/// `mac::LogCode` has only a subset of the variants in `store::LogCode`.
 pub(crate) const fn log_code(code: mac::LogCode) -> store::LogCode {
     match code {
         mac::LogCode::Otaa => store::LogCode::Otaa,

@@ -1,4 +1,5 @@
-//! Decides what a node reports to the log first, before it serves.
+//! Chooses a node's first Raft proposal after booting. The node makes this proposal before it
+//! accepts any traffic.
 
 use clock::WallTime;
 use rand_chacha::rand_core::Rng as _;
@@ -9,14 +10,20 @@ use crate::machine::Node;
 use crate::own::Own;
 
 impl Node {
-    /// Sets the state time of the data folder, if the node continues with a copy of it. The cluster
-    /// may have used downlink counter values after the folder was copied.
+    /// Tells the node whether it booted from an earlier copy of its data folder, such as a disk
+    /// snapshot. `copied_at` is the time at which the folder was copied, according to the cluster's
+    /// wall clock. Pass `None` if the data folder is not a copy. A copied data folder might not
+    /// record the downlink frame counters that the cluster used most recently.
     pub fn set_copied_at(&mut self, copied_at: Option<WallTime>) {
         self.copied_at = copied_at;
     }
 
-    /// Returns the first report of this start. The log ignores a repeated report about the same
-    /// copy.
+    /// Returns the first Raft proposal to make after booting. Normally the first proposal is
+    /// `Boot`, which announces that the node has booted. A node that boots from a copied data
+    /// folder might not know which downlink frame counters were already used. To avoid reusing a
+    /// frame counter, the node first proposes a `Skip` command, and only then announces its boot.
+    /// `Skip` advances the downlink frame counters. Proposing the same `Skip` command twice is
+    /// harmless, because the counters advance only the first time.
     pub(crate) fn first_report(&self) -> Own {
         let can_skip = self.state.feature_level() >= CLOCKS_LEVEL;
         self.copied_at.filter(|_| can_skip).map_or(Own::Boot, Own::Skip)

@@ -1,6 +1,8 @@
-//! The leader's care for members that were away: it cleans those that stay away, and lets those
-//! that are back start their services anew if the operator wants that. The leader also ends the
-//! wills and the sessions of MQTT clients that have gone.
+//! The Raft leader's handling of unreachable members. The leader marks a member as `Cleaned` after
+//! a long absence, so that the cluster stops waiting for that member. If `cluster.autoheal_mode` is
+//! set to `reboot`, the leader also restarts members that return from a network partition. The
+//! leader also cleans up after disconnected MQTT clients: it publishes their wills and expires
+//! their sessions.
 
 use std::collections::BTreeMap;
 
@@ -18,23 +20,26 @@ use crate::own::Own;
 use crate::peers::PeerMessage;
 use crate::rules::{HealMode, Rules};
 
-/// What the leader remembers about members that were away.
+/// The state that the leader keeps about members that are unreachable or have just reconnected.
 #[derive(Debug, Default)]
 pub(crate) struct Tending {
     autoclean: Autoclean,
     look_at: Option<Instant>,
-    /// The newest log index, and since when the leader has seen no other.
+    /// Measures how long the Raft log has been idle. The first value is the index of the last
+    /// applied log entry. The `Instant` is the time at which the leader first noticed that this
+    /// entry had been applied.
     idle: Option<(u64, Instant)>,
-    /// The members that were cut off and are back: when the leader first saw that, and the number
-    /// of their starts.
+    /// The members that have reconnected after a network partition. Each entry records when the
+    /// leader saw the member reconnect, and the member's boot counter at that moment.
     healing: BTreeMap<NodeId, (Instant, u64)>,
-    /// The member that starts its services anew, and its number of starts before.
+    /// The restart in progress, if any. The tuple holds the member's ID, its boot counter before
+    /// the restart, and the time when the leader requested the restart.
     rebooting: Option<(NodeId, u64, Instant)>,
-    /// Whether this node has logged that the upgrade can be finished.
+    /// Whether this node has already logged its reminder to finish the cluster upgrade.
     pub(crate) has_advised_finish: bool,
 }
 
-/// Time that the leader gives a member for its restart before it turns to the next one.
+/// How long the leader waits for one member to restart before asking the next member to restart.
 const REBOOT_MAX: Duration = Duration::from_secs(60);
 
 impl Tending {
@@ -43,7 +48,9 @@ impl Tending {
     }
 }
 
-/// The rules for cleaning members: those of the cluster, or else those of this node.
+/// Returns the autoclean settings. These settings determine when the leader stops expecting an
+/// unreachable member to return. Cluster-wide settings take precedence over this node's own
+/// settings.
 pub(crate) fn clean_rules(state: &State, own: &Rules) -> autoclean::Rules {
     let ClusterSettings { autoclean_ms, min_members, .. } = state.cluster_settings();
     let min = min_members.and_then(|least| usize::try_from(least).ok());
@@ -54,7 +61,9 @@ pub(crate) fn clean_rules(state: &State, own: &Rules) -> autoclean::Rules {
 }
 
 impl Node {
-    /// Starts or stops to look after the members. Only the leader does it, and only with a quorum.
+    /// Runs the leader's periodic checks on the cluster members. The checks only run while this
+    /// node is the leader, has a quorum and is serving traffic. At any other time, this method
+    /// resets its timers and clears the list of members that are waiting to be restarted.
     pub(crate) fn tend(&mut self, now: Now) {
         let leads = self.leader == Some(self.node) && self.quorum && self.phase == Phase::Serving;
         let usurps = sabotage::planted(Bug::CleanedByMinority) && !self.quorum;
@@ -70,7 +79,9 @@ impl Node {
             return;
         }
         self.tending.look_at = Some(now.instant + autoclean::LOOK_EVERY);
-        // An older version of Tern would take the vote of a cleaned member in every case.
+        // The autoclean check marks long-absent members as `Cleaned`. Do not run it until the
+        // cluster has been upgraded to feature level `RETURN_LEVEL`. Older versions of Tern always
+        // remove a `Cleaned` member from the set of Raft voters.
         if self.state.feature_level() >= RETURN_LEVEL {
             self.clean(now.instant, usurps);
         }
@@ -80,13 +91,17 @@ impl Node {
         self.broker.publish_orphaned_wills(BrokerView { now, state: &self.state }, &dead);
     }
 
-    /// Writes a log entry that changes nothing when an MQTT session is due to end. Time passes in
-    /// the state only with entries, so an idle cluster would keep the session.
+    /// Proposes a no-op log entry when an MQTT session is due to expire. Sessions expire by the
+    /// cluster's replicated clock, which only advances when a log entry is applied. In an idle
+    /// cluster, the clock would otherwise stand still and no session would ever expire.
     fn expire_sessions(&mut self, now: Instant) {
         let index = self.state.applied_index();
         self.tending.idle.take_if(|(known, _)| *known != index);
         let idle = now.since(self.tending.idle.get_or_insert((index, now)).1);
-        // At the level of version 0.1.0, one entry lets at most a minute pass.
+        // In a cluster that is still compatible with Tern 0.1.0, each log entry advances the
+        // cluster's clock by at most one minute. While any session has an expiry pending, propose a
+        // no-op whenever the Raft log has been idle for 30 seconds. Otherwise the cluster's clock
+        // would fall behind real time.
         let is_short = self.state.feature_level() <= RELEASED_LEVEL;
         let step = if is_short { ELAPSED_MICROS_MAX_LEVEL_2 / 2 } else { u64::MAX };
         let left = self.state.next_session_end().map(|left| Duration::from_micros(left.min(step)));
@@ -95,8 +110,11 @@ impl Node {
         }
     }
 
-    /// Returns the members whose MQTT clients count as gone. A silent member may only be cut off,
-    /// with its clients still connected, so it counts only after it was cleaned.
+    /// Returns the members that the leader presumes dead. The MQTT clients of a dead member are
+    /// assumed to be disconnected. A member that falls silent without closing its connections might
+    /// still be serving clients on the other side of a network partition. Silence is therefore not
+    /// enough for the leader to presume that a member is dead. A silent member is presumed dead
+    /// only after the autoclean timeout, when its status becomes `Cleaned`.
     fn dead_members(&self) -> Vec<NodeId> {
         let members = self.state.live_members();
         let unheard = members.filter(|(id, _)| *id != self.node && !self.liveness.hears(*id));
@@ -111,7 +129,9 @@ impl Node {
         let others = || self.state.live_members().filter(|(id, _)| *id != self.node);
         let away = others().filter(|(id, _)| !self.liveness.hears(*id));
         let down = others().filter(|(_, one)| one.status == MemberStatus::Down || usurps);
-        // A member that joins or leaves may stay away for ever. It must not stop the cleaning.
+        // A joining or leaving member might never come back. Leave those members out when comparing
+        // the cluster size with `min_members`. Otherwise, the leader could give up on too many
+        // absent members, leaving fewer than `min_members` that are `Up`, `Healing` or `Down`.
         let full = [MemberStatus::Up, MemberStatus::Healing, MemberStatus::Down];
         let members = self.state.live_members().filter(|(_, one)| full.contains(&one.status));
         let sight = Sight {
@@ -138,7 +158,9 @@ impl Node {
         }
     }
 
-    /// Records which members heal after a cut. A member can heal between two looks of the leader.
+    /// Records which members are catching up after a network partition. A member can finish
+    /// catching up very quickly, so the leader's once-per-second check could miss the member's
+    /// `Healing` status.
     pub(crate) fn note_healing(&mut self, now: Instant) {
         for (id, one) in self.state.live_members() {
             if one.status == MemberStatus::Healing && self.liveness.was_parted(id, one.boot) {
@@ -147,14 +169,17 @@ impl Node {
         }
     }
 
-    /// In the mode `reboot`, tells one member after the other to start its services anew after it
-    /// was cut off.
+    /// Implements the optional policy of restarting members that reconnect after a network
+    /// partition. The members restart one at a time. Does nothing unless `cluster.autoheal_mode` is
+    /// set to `reboot`.
     fn reboot_healed(&mut self, now: Instant) {
         let Some(after) = self.rules.autoheal.filter(|_| self.rules.heal_mode == HealMode::Reboot)
         else {
             return;
         };
-        // A member is usually level again before the configured time has passed.
+        // Keep a member on the restart list even if its status is already back to `Up`. Members
+        // restart one at a time, so a member might have a long wait. A waiting member usually
+        // catches up on the Raft log and becomes `Up` before its turn.
         let returned = [MemberStatus::Healing, MemberStatus::Up];
         self.tending.healing.retain(|id, (_, boot)| {
             let member = self.state.member(*id);
@@ -182,7 +207,7 @@ impl Node {
         }
     }
 
-    /// Starts the services of this node anew, because the leader asks for it.
+    /// Restarts this node's services at the leader's request.
     pub(crate) fn handle_reboot(&mut self, from: NodeId, boot: u64) {
         if self.leader == Some(from) && boot == self.boot && self.phase == Phase::Serving {
             tracing::warn!("this node was cut off and starts its services anew, as configured");

@@ -1,6 +1,6 @@
-//! Reads JSON values in every form that protobuf's JSON mapping allows. For example, `"7"` and
-//! `7.0` mean 7, `"true"` means true, and null means that a field is not set. A text field accepts
-//! only a JSON string.
+//! Reads JSON values in every form that protobuf's JSON mapping allows. For example, an integer
+//! field accepts `"7"` or `7.0`, and a boolean field accepts the string `"true"`. A JSON `null`
+//! means that the field is not set. A text field accepts only a JSON string.
 //!
 //! The caller first parses the text of the message to a JSON value. This module reads the JSON
 //! value into any type that derives `Deserialize`.

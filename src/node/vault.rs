@@ -1,9 +1,10 @@
-//! Encrypts (seals) keys before they are written to the log, and decrypts (opens) them when a frame
-//! needs them.
+//! Encrypts (seals) keys before they are written to the Raft log, and decrypts (opens) the keys
+//! when they are needed to process a frame.
 //!
-//! The cipher is XChaCha20-Poly1305, with one data key for the whole cluster. The associated data
-//! name the device and the purpose of the key. A key that was encrypted for one device can
-//! therefore not be decrypted for another device. The caller generates the nonces.
+//! The cipher is XChaCha20-Poly1305, with one data key for the whole cluster. The cipher's
+//! associated data contains the device's DevEUI and the purpose of the encrypted key. A key that
+//! was encrypted for one device therefore cannot be decrypted for another device. The caller
+//! generates the nonces.
 
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
@@ -14,7 +15,8 @@ use sabotage::Bug;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-/// The label with which the key for login tokens is derived from the data key.
+/// The label used when deriving the key that signs login tokens. The signing key for login tokens
+/// is derived from the cluster's data encryption key.
 const LOGIN_PURPOSE: &[u8] = b"tern login token 1";
 
 /// Encrypts and decrypts secrets with the data key of the cluster.
@@ -32,19 +34,20 @@ impl core::fmt::Debug for Vault {
 }
 
 impl Vault {
-    /// Creates a vault from the data key `key`, whose identifier is `key_id`.
+    /// Creates a `Vault` that uses `key` as its encryption key. `key_id` is stored with each
+    /// encrypted secret to identify the key.
     pub fn new(key_id: u32, key: &[u8; 32]) -> Self {
         let login_key = Zeroizing::new(hmac(key, LOGIN_PURPOSE).finalize().into_bytes().into());
         Self { key_id, cipher: XChaCha20Poly1305::new(key.into()), login_key }
     }
 
-    /// Signs the content of a login token. The result is the HMAC-SHA256 of `said`.
+    /// Signs a login token. Returns the HMAC-SHA256 of the given token payload.
     pub(crate) fn login_seal(&self, said: &[u8]) -> [u8; 32] {
         hmac(&self.login_key, said).finalize().into_bytes().into()
     }
 
-    /// Returns whether `seal` is the HMAC-SHA256 of a login token's content `said`. The check takes
-    /// the same time for every wrong HMAC.
+    /// Verifies the HMAC-SHA256 signature of a login token. `said` is the signed part of the token,
+    /// and `seal` is the signature to check. The comparison runs in constant time.
     pub(crate) fn is_login_seal(&self, said: &[u8], seal: &[u8]) -> bool {
         hmac(&self.login_key, said).verify_slice(seal).is_ok()
     }
@@ -65,7 +68,8 @@ impl Vault {
     }
 
     /// Decrypts a secret that was encrypted with the associated data `aad`. Returns `None` if the
-    /// key or the associated data are different, or if the encrypted bytes were changed.
+    /// secret was encrypted with a different key or different associated data, or if the ciphertext
+    /// was modified.
     pub fn open(&self, aad: &[u8], sealed: &Sealed) -> Option<Zeroizing<Vec<u8>>> {
         if sealed.key_id != self.key_id {
             return None;
@@ -80,12 +84,12 @@ fn hmac(key: &[u8; 32], said: &[u8]) -> Hmac<Sha256> {
     keyed.expect("a key of any length does").chain_update(said)
 }
 
-/// Returns the associated data with which the root keys of a device are encrypted.
+/// Returns the additional authenticated data (AAD) to use when encrypting a device's root keys.
 pub fn aad_root(dev_eui: DevEui) -> [u8; 13] {
     aad(b"root:", dev_eui)
 }
 
-/// Returns the associated data with which the session keys of a device are encrypted.
+/// Returns the additional authenticated data (AAD) to use when encrypting a device's session keys.
 pub fn aad_session(dev_eui: DevEui) -> [u8; 13] {
     aad(b"sess:", dev_eui)
 }

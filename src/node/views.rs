@@ -1,6 +1,7 @@
-//! Lets each part of a node read the data of the other parts. The crate `mac` reads the replicated
-//! state and the vault. The API reads the gateways and the data about other nodes. A view only
-//! borrows the data, and stores nothing.
+//! Adapter types that give one component of a node read-only access to the data of other
+//! components. The `mac` crate reads the replicated state, and uses the `Vault` to encrypt and
+//! decrypt device keys. The API reads the status of the gateways and of this node's peers. The
+//! adapters in this module only hold references, and have no state of their own.
 
 use clock::{Duration, Now, WallTime};
 use cluster::autoclean;
@@ -23,7 +24,7 @@ use crate::peers::{Ages, Peers};
 use crate::tending::clean_rules;
 use crate::vault::{Vault, aad_root, aad_session};
 
-/// Gives the crate `mac` read access to the state and the keys of the node.
+/// Gives the `mac` crate read access to the node's state and keys.
 #[derive(Clone, Copy)]
 pub(crate) struct StateView<'a> {
     pub(crate) now: Now,
@@ -228,7 +229,7 @@ impl NodeView for NodeFacts<'_> {
     }
 }
 
-/// Returns the metric that counts the datagrams on all sockets for gateways.
+/// Returns the metric that counts gateway datagrams, summed over all listening sockets.
 fn datagrams(gateways: &Gateways) -> Metric {
     let sample = |(kind, sum): (&str, u64)| (vec![("reason", kind.to_owned())], number(sum));
     Metric {

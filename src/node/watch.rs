@@ -1,10 +1,12 @@
-//! The lines of the live view. The live view shows a line for each frame. Besides frames, the live
-//! view shows events that might interest an operator. A line says what happened, what the server
-//! has decided, and what the operator can do about it.
+//! The live view, a real-time activity feed for operators. The live view shows a line for each
+//! frame. The feed also shows other events of interest, such as an unknown gateway or a refused
+//! MQTT connection. Each line of the live view says what happened, what the server decided, and
+//! what the operator can do about the event.
 //!
-//! The lines are for people, and no decision of the server depends on them. The number of lines of
-//! each kind per second is limited. If lines were omitted, a later line shows their number. The API
-//! keeps the latest lines of the live view.
+//! The live view is only meant for people, and the server never bases a decision on it. Each
+//! category of line, such as `uplink` or `mqtt`, has its own rate limit. If the rate limit drops
+//! lines, a later line reports how many were dropped. The node's API component keeps the most
+//! recent lines in memory.
 
 use std::collections::BTreeMap;
 
@@ -14,17 +16,17 @@ use serde::Serialize;
 
 /// Maximum number of lines of one kind that the live view shows in one second.
 const LINES_PER_SECOND: u32 = 50;
-/// Maximum length of the text in a live view line, in characters. The text can quote input of any
-/// length from an unknown sender.
+/// Maximum length of a message in the operator's activity feed, in characters. Without a length
+/// limit, a line could quote arbitrarily long input from an unknown sender.
 const VERDICT_MAX: usize = 300;
 
-/// How much attention a line of the live view needs.
+/// The severity of a line in the live view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WatchLevel {
-    /// The line reports normal operation.
+    /// The event is part of normal operation.
     Good,
-    /// The line is only for information.
+    /// The line is informational and needs no action from the operator.
     Note,
     /// The line reports a problem that the operator should solve.
     Bad,
@@ -36,20 +38,20 @@ pub enum WatchLevel {
 pub struct WatchLine {
     /// Time of the event that the line describes.
     pub time: WallTime,
-    /// Subject of the line: `uplink`, `join`, `downlink`, `gateway`, `mqtt` or `http`.
+    /// The category of the event: `uplink`, `join`, `downlink`, `gateway`, `mqtt` or `http`.
     pub kind: &'static str,
-    /// How much attention the line needs.
+    /// The severity of the event.
     pub level: WatchLevel,
-    /// Gateway that the line is about.
+    /// The gateway involved in the event.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gateway_id: Option<GatewayEui>,
-    /// Device that the line is about.
+    /// The device involved in the event.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dev_eui: Option<DevEui>,
-    /// Device address (DevAddr) that the line is about.
+    /// The device address (DevAddr) involved in the event.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dev_addr: Option<DevAddr>,
-    /// The verdict: what happened and what the server has decided.
+    /// The text of the line, which says what happened and what the server decided.
     pub verdict: String,
     /// What the operator can do about the event.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -57,11 +59,11 @@ pub struct WatchLine {
 }
 
 impl WatchLine {
-    /// Makes a line that names neither a device nor a gateway.
+    /// Creates a line for the operator's activity feed, with no associated device or gateway.
     ///
-    /// * `verdict`: the text of the line, which is cut to 300 characters. Control characters in the
-    ///   text are replaced, because they could control the terminal of the person who reads the
-    ///   line.
+    /// * `verdict`: the message to display. The message is truncated to 300 characters. Control
+    ///   characters in the message are replaced, because the reader's terminal could interpret them
+    ///   as commands.
     pub fn new(now: Now, kind: &'static str, level: WatchLevel, verdict: String) -> Self {
         Self {
             time: now.wall,
@@ -75,19 +77,19 @@ impl WatchLine {
         }
     }
 
-    /// Prefixes the verdict with the name of the device or gateway.
+    /// Prefixes the message with the name of the device or gateway.
     pub fn name(&mut self, who: &str) {
         self.verdict = printable(&format!("{who}: {}", self.verdict));
     }
 }
 
-/// Cuts a text to [`VERDICT_MAX`] characters, and replaces its control characters.
+/// Truncates a string to [`VERDICT_MAX`] characters, and replaces its control characters.
 fn printable(text: &str) -> String {
     let shown = |letter: char| if letter.is_control() { '\u{FFFD}' } else { letter };
     text.chars().take(VERDICT_MAX).map(shown).collect()
 }
 
-/// Limits how many lines the live view shows in a second.
+/// The rate limiter for the operator's activity feed.
 #[derive(Debug, Default)]
 pub struct Watch {
     rates: BTreeMap<&'static str, Rate>,
@@ -101,9 +103,10 @@ struct Rate {
 }
 
 impl Watch {
-    /// Adds a new line, and returns the lines to show. If one second already has too many lines of
-    /// this kind, the function omits the new line. A later line reports the number of omitted
-    /// lines.
+    /// Applies the rate limit to `line`, and returns whatever should be displayed now. The new line
+    /// is dropped if lines of its kind have already reached the rate limit for the current second.
+    /// If lines were dropped in the previous one-second period, the returned list starts with a
+    /// note such as "5 more lines of this kind were not shown".
     pub fn add(&mut self, now: Now, line: WatchLine) -> Vec<WatchLine> {
         let rate = self.rates.entry(line.kind).or_insert(Rate {
             since: now.instant,

@@ -1,9 +1,10 @@
 //! Reads the settings of `tern serve` from a TOML file, then from the environment, then from the
-//! command line. A later value replaces an earlier one.
+//! command line. A value from a later source overrides a value from an earlier source.
 //!
 //! Every setting has one dotted name, like `listen.http`. The configuration file, the option
 //! `--set` and error messages all use the dotted name. The environment variable for `listen.http`
-//! is `TERN_LISTEN__HTTP`. An unknown name is an error, and the error suggests a similar name.
+//! is `TERN_LISTEN__HTTP`. An unknown setting name causes an error that suggests the most similar
+//! known name.
 
 mod containers;
 mod discovery;
@@ -26,13 +27,13 @@ use toml::Value;
 use crate::run::ServeSettings;
 pub use crate::settings::NAMES;
 
-/// Variables of the `tern` command that begin with `TERN_` but do not belong to a setting.
+/// The `TERN_` environment variables that are not node settings. The CLI reads these variables.
 const OTHER_VARIABLES: [&str; 5] =
     ["TERN_CONFIG", "TERN_URL", "TERN_TOKEN", "TERN_JSON", "TERN_PASSPHRASE"];
-/// Longest configuration file, in bytes.
+/// Maximum size of a configuration file, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The reason why the server cannot use a configuration.
+/// The reason why a configuration is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The configuration file cannot be read.
@@ -46,36 +47,37 @@ pub enum ConfigError {
     /// A setting has an unknown name.
     #[error("{place}: unknown key `{name}`: did you mean `{nearest}`?")]
     Unknown {
-        /// The place where the unknown name was found: a file or the environment.
+        /// Where the unknown name came from: a file or the environment.
         place: String,
         /// The unknown name.
         name: String,
         /// The known setting name that is most similar to the unknown one.
         nearest: &'static str,
     },
-    /// The value of a setting cannot be used.
+    /// A setting has an invalid value.
     #[error("{place}: {name}: {why}")]
     Value {
-        /// The place where the value was found: a file, the environment or the command line.
+        /// Where the value came from: a file, the environment or the command line.
         place: String,
         /// The name of the setting.
         name: String,
-        /// The reason why the value cannot be used.
+        /// The reason why the value is invalid.
         why: String,
     },
-    /// A node with discovery cannot find out its own IP address.
+    /// Cluster discovery is enabled, but the node cannot determine its own IP address to advertise
+    /// to other nodes.
     #[error(
         "this machine has no network address that other nodes could use yet; if it has one, set \
          node.host"
     )]
     NoAddress,
-    /// The configuration contains no region.
+    /// The configuration does not specify a LoRaWAN region.
     #[error(
         "which region are the devices in? Set it with `--region EU868`, TERN_REGION=EU868, or \
          `region = \"EU868\"` in tern.toml; known are {known}"
     )]
     NoRegion {
-        /// Names of the regions that this server knows.
+        /// Names of the regions that this server supports.
         known: String,
     },
 }
@@ -85,9 +87,9 @@ pub enum ConfigError {
 pub struct Config {
     /// Settings of the node.
     pub serve: ServeSettings,
-    /// TCP address for HTTPS clients, if there is one.
+    /// TCP address of the HTTPS listener, if one is configured.
     pub https: Option<SocketAddr>,
-    /// The certificates of all listeners; `None` if no listener speaks TLS.
+    /// The certificates of all listeners; `None` if no listener uses TLS.
     pub tls: Option<crate::doors::Tls>,
     /// Maximum number of simultaneous HTTP connections.
     pub http_connections_max: usize,
@@ -95,15 +97,16 @@ pub struct Config {
     pub log_level: String,
     /// Warnings about settings that probably do not do what the operator expects.
     pub remarks: Vec<&'static str>,
-    /// The configuration file, if a cookie or a password comes from it.
+    /// The path of the configuration file, if that file supplies a cluster cookie or a password.
     pub secrets_file: Option<PathBuf>,
 }
 
-/// The values of all settings by name, each with the file, variable or option from which it comes.
+/// The unparsed values of all settings, keyed by name. Each value records the file, environment
+/// variable or option that supplied it.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
     values: BTreeMap<&'static str, (String, String)>,
-    /// The variables of the environment that do not begin with `TERN_` and are not empty.
+    /// The non-empty environment variables whose names do not begin with `TERN_`.
     foreign: BTreeMap<String, String>,
     /// The configuration file, if one was read.
     file: Option<PathBuf>,
@@ -121,7 +124,7 @@ impl Source {
 
     /// Adds the settings of a configuration file.
     ///
-    /// * Errors: the file is missing, is not TOML, or contains an unknown name.
+    /// * Errors: the file is missing, is not valid TOML, or contains an unknown setting name.
     pub fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let file = |why: String| ConfigError::File { path: path.to_owned(), why };
         let length = std::fs::metadata(path).map_err(|error| file(error.to_string()))?.len();
@@ -134,12 +137,13 @@ impl Source {
         self.add_toml(&path.display().to_string(), &text)
     }
 
-    /// Adds the settings of a TOML text.
+    /// Adds the settings from a TOML string.
     ///
-    /// * Errors: the text is not TOML, or contains an unknown name.
+    /// * Errors: the string is not valid TOML, or contains an unknown setting name.
     pub fn add_toml(&mut self, place: &str, text: &str) -> Result<(), ConfigError> {
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
-            // The error's own text repeats the line, which can contain a cookie.
+            // Do not use the TOML parser's full error message: it quotes the invalid line, which
+            // might contain the secret cluster cookie.
             let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
             let (line, what) = (before.matches('\n').count() + 1, error.message());
             let why =
@@ -173,11 +177,13 @@ impl Source {
         Ok(())
     }
 
-    /// Adds the settings from the `TERN_..` variables of an environment, and remembers the others
-    /// for [`Self::finish`].
+    /// Adds the settings from the `TERN_..` environment variables. Variables whose names do not
+    /// start with `TERN_` are saved for [`Self::finish`].
     ///
-    /// * Errors: an unknown name contains `__` or is very similar to a known one. All other unknown
-    ///   `TERN_..` variables are ignored, because container platforms set some.
+    /// * Errors: fails if the name of a `TERN_..` variable appears to be misspelled. An unknown
+    ///   name is treated as a misspelling if it closely resembles a setting's name, or contains the
+    ///   section separator `__`. All other unknown `TERN_..` variables are ignored, because
+    ///   container platforms can define variables with that prefix automatically.
     pub fn add_environment(
         &mut self,
         variables: impl Iterator<Item = (String, String)>,
@@ -214,7 +220,7 @@ impl Source {
         Ok(())
     }
 
-    /// Reads how the node behaves as a member of its cluster.
+    /// Parses the settings that control the node's behaviour as a cluster member.
     fn rules(&self) -> Result<Rules, ConfigError> {
         Ok(Rules {
             witness: self.read("node.witness", |text| {
@@ -250,18 +256,19 @@ impl Source {
         self.values.get(name).map_or("", |(_, value)| value.trim())
     }
 
-    /// Whether a setting has a value that is not empty.
+    /// Whether a setting has a non-empty value.
     fn has(&self, name: &str) -> bool {
         !self.text(name).is_empty()
     }
 
-    /// Whether no file, variable or option has given a setting.
+    /// Returns `true` if no file, environment variable or command-line option has specified this
+    /// setting.
     fn is_default(&self, name: &str) -> bool {
         self.values.get(name).is_none_or(|(place, _)| place == "default")
     }
 
-    /// Reads the value of a setting with `read`. An error contains the name and the source of the
-    /// value.
+    /// Parses the value of a setting with the function `read`. On failure, the error names the
+    /// setting and the source of its value.
     fn read<T>(
         &self,
         name: &str,
@@ -274,9 +281,9 @@ impl Source {
         })
     }
 
-    /// Converts the values of all settings.
+    /// Parses and validates all settings, and returns the resulting `Config`.
     ///
-    /// * Errors: a value cannot be used, or no region is set.
+    /// * Errors: a value is invalid, or no region is set.
     pub fn finish(&self) -> Result<Config, ConfigError> {
         let mut whole = self.clone();
         whole.add_aliases(|name| self.foreign.get(name).cloned())?;
@@ -361,14 +368,14 @@ fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// Returns the known name that is most similar to `name`.
+/// Returns the known setting name that is most similar to `name`.
 fn nearest(name: &str) -> &'static str {
     let known = NAMES.iter().map(|(known, ..)| *known);
     known.min_by_key(|known| strsim::damerau_levenshtein(known, name)).unwrap_or("region")
 }
 
-/// Removes the quotes that `docker --env-file` leaves around a value. Keeps the quotes around a
-/// cookie or a password, because they might be part of it.
+/// Removes the quotes that `docker --env-file` leaves around a value. Quotes around a secret, such
+/// as a password, are not removed, because they might be part of the secret.
 fn unquoted(name: &str, value: String) -> String {
     let inner = ['"', '\''].iter().find_map(|quote| {
         value.trim().strip_prefix(*quote).and_then(|rest| rest.strip_suffix(*quote))
@@ -384,7 +391,7 @@ fn number<T: TryFrom<i128>>(text: &str) -> Result<T, String> {
     number.ok_or_else(|| format!("`{text}` is not a whole number that fits here"))
 }
 
-/// Reads an amount of data like `64MiB`, `1GiB` or `512KiB`, or a number of bytes.
+/// Parses a size like `64MiB`, `1GiB` or `512KiB`, or a plain number of bytes.
 fn bytes(text: &str) -> Result<u64, String> {
     let why = || format!("`{text}` is not an amount like 64MiB");
     let split = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
@@ -400,8 +407,8 @@ fn bytes(text: &str) -> Result<u64, String> {
     count.checked_mul(size).ok_or_else(why)
 }
 
-/// Reads addresses that are joined by commas, and adds `offset` to their ports. Port 0 stays 0, so
-/// that the operating system chooses the port.
+/// Parses a comma-separated list of socket addresses, and adds `offset` to each port. Port 0 stays
+/// 0, so that the operating system chooses the port.
 fn addresses(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
     let mut all = Vec::new();
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {

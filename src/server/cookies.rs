@@ -1,8 +1,12 @@
-//! Keeps the cookies of a node in its data folder, during and after a rotation.
+//! Persists a node's cluster cookies (shared secrets) in its data folder, during and after a cookie
+//! rotation.
 //!
-//! The file `cookie.rotation` holds the node's [`Ring`]. It exists from the first rotation or
-//! import on, and is written before `cluster.cookie`. A crash between the two writes therefore
-//! leaves a replaced cookie in `cluster.cookie`, which the next start recognises and corrects.
+//! The file `cookie.rotation` stores the node's key ring ([`Ring`]). The ring holds the current
+//! cluster cookie, and during a rotation also the next or the previous cookie. The file does not
+//! exist until a cookie is rotated or imported. The node always writes the file `cookie.rotation`
+//! before it updates the file `cluster.cookie`. If the node crashes after writing only
+//! `cookie.rotation`, then `cluster.cookie` still contains the old cookie. On the next boot, the
+//! node detects an outdated `cluster.cookie` file and corrects it.
 
 use std::io;
 use std::sync::{Mutex, PoisonError, RwLock};
@@ -16,10 +20,10 @@ use crate::data::{DataError, DataFolder, read_secret, write_secret};
 use crate::run::cookie_key;
 use crate::world::draw;
 
-/// Name of the file with the ring.
+/// Name of the file that stores the state of the cluster cookie rotation.
 const RING_FILE: &str = "cookie.rotation";
 
-/// The cookies of a running node.
+/// The cluster cookies (shared secrets) that a running node uses or accepts.
 #[derive(Debug)]
 pub struct Cookies {
     folder: DataFolder,
@@ -27,16 +31,18 @@ pub struct Cookies {
     /// The value of the setting `cluster.cookie`.
     setting: Option<Cookie>,
     ring: Mutex<Ring>,
-    /// The keys of the ring; `None` while the node has only the cookie with which it started. They
-    /// have a lock of their own, because links must not wait for a step's fsync.
+    /// The keys for the peer handshake, which are derived from the cluster cookies. The value is
+    /// `None` if the node has not taken part in a cookie rotation at any time since it booted. A
+    /// cookie rotation holds the `ring` mutex during an fsync. The handshake keys have a separate
+    /// lock, so that handshakes do not have to wait for that fsync.
     keys: RwLock<Option<CookieKeys>>,
 }
 
 impl Cookies {
-    /// Finds the cookies with which a node starts. The caller must hold the lock of the storage.
+    /// Loads the node's cluster cookies at startup. The caller must hold the storage lock.
     ///
     /// * `setting`: the value of the setting `cluster.cookie`.
-    /// * Errors: a file cannot be read or written, or the cookie is easy to guess.
+    /// * Errors: a file cannot be read or written, or the cluster cookie is easy to guess.
     pub fn open(
         folder: DataFolder,
         setting: Option<&str>,
@@ -53,7 +59,8 @@ impl Cookies {
         Ok(Self { folder, cluster_name, setting, ring, keys })
     }
 
-    /// Returns the cookie with which the node calls other nodes.
+    /// Returns the cluster cookie that the node uses to authenticate its outgoing connections to
+    /// other nodes.
     pub fn current(&self) -> Zeroizing<String> {
         let ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
         Zeroizing::new(ring.current().expose().to_owned())
@@ -64,9 +71,10 @@ impl Cookies {
         self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Takes a step of a rotation. The call blocks until the step is on the disk.
+    /// Performs one step of a cluster cookie rotation. Blocks until the updated cookies have been
+    /// written to disk.
     ///
-    /// * Errors: the reason as text for an operator.
+    /// * Errors: a message that explains the failure to an operator.
     pub fn turn(&self, step: &Step) -> Result<Report, String> {
         if let Step::Accept { new, .. } = step {
             judge_cookie(new.expose()).map_err(|why| why.to_string())?;
@@ -90,7 +98,8 @@ impl Cookies {
     }
 }
 
-/// Returns the cookie that a node with this folder and this setting uses, for a backup.
+/// Returns the cluster cookie that a node would use, given its data folder and its `cluster.cookie`
+/// setting. Used when creating a backup.
 ///
 /// * Errors: a file cannot be read.
 pub fn current(folder: &DataFolder, setting: Option<&str>) -> Result<Zeroizing<String>, DataError> {
@@ -99,7 +108,8 @@ pub fn current(folder: &DataFolder, setting: Option<&str>) -> Result<Zeroizing<S
     Ok(Zeroizing::new(ring.as_ref().map_or(&given, Ring::current).expose().to_owned()))
 }
 
-/// Stores the cookie that a node uses from its next start on, whatever its setting says.
+/// Saves a new cluster cookie in the data folder. From its next boot on, the node uses this cookie
+/// even if the `cluster.cookie` setting differs.
 ///
 /// * Errors: a file cannot be read or written.
 pub fn import(folder: &DataFolder, cookie: Cookie) -> Result<(), DataError> {
@@ -108,7 +118,8 @@ pub fn import(folder: &DataFolder, cookie: Cookie) -> Result<(), DataError> {
     write(folder, &ring)
 }
 
-/// Returns the cookie of the setting, or else the one in the file `cluster.cookie`.
+/// Returns the configured cluster cookie: the value of the setting if there is one, or else the
+/// contents of the file `cluster.cookie`.
 fn given(folder: &DataFolder, setting: Option<&Cookie>) -> Result<Cookie, DataError> {
     match setting {
         Some(setting) => Ok(setting.clone()),
@@ -116,7 +127,8 @@ fn given(folder: &DataFolder, setting: Option<&Cookie>) -> Result<Cookie, DataEr
     }
 }
 
-/// Decides between the stored ring and the cookie that the node is given at its start.
+/// Chooses which shared secrets (cluster cookies) the node uses at startup. The node uses either
+/// the cookies that an earlier rotation saved in `cookie.rotation`, or only the configured cookie.
 fn resume(
     folder: &DataFolder,
     stored: Ring,
@@ -130,7 +142,8 @@ fn resume(
             "{source} has another cookie than the last rotation has left: this node uses it, and \
              reaches only nodes that have it, too"
         );
-        // The stored ring stays, so that the operator can correct a mistake.
+        // Leave the `cookie.rotation` file unchanged. An operator who configured the wrong cookie
+        // by mistake can revert the setting, and the node will use its stored cookies again.
         return Ok(Ring::new(given));
     }
     let is_replaced = *ring.current() != given;

@@ -1,4 +1,5 @@
-//! Opens the data folder of a node, checks who can read it, and keeps the secret files in it.
+//! Opens a node's data folder, checks ownership and permissions, and manages the secret files in
+//! the folder.
 //!
 //! ```text
 //! tern.redb        log, snapshot, event rows, cursors (made by the storage)
@@ -27,13 +28,13 @@ use zeroize::Zeroizing;
 
 /// Name of the storage file.
 const STORAGE_FILE: &str = "tern.redb";
-/// Name of the file with the cluster's cookie.
+/// Name of the file that contains the cluster cookie.
 const COOKIE_FILE: &str = "cluster.cookie";
-/// Name of the file with the first admin password.
+/// Name of the file that contains the initial admin password.
 const PASSWORD_FILE: &str = "admin.password";
-/// Longest secret file that is read, in bytes.
+/// Maximum number of bytes that are read from a secret file.
 const SECRET_BYTES_MAX: u64 = 64 * 1024;
-/// Letters and digits that a password can contain. The characters i, l, o and 1 are left out,
+/// The letters and digits used in generated passwords. The characters i, l, o and 1 are left out,
 /// because people mistake them for other characters.
 const ALPHABET: &[u8; 32] = b"abcdefghjkmnpqrstuvwxyz023456789";
 
@@ -45,7 +46,7 @@ pub enum DataError {
     Folder {
         /// Path of the data folder.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying operating system error.
         source: io::Error,
     },
     /// The data folder belongs to another user.
@@ -66,10 +67,11 @@ pub enum DataError {
     File {
         /// Path of the file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying operating system error.
         source: io::Error,
     },
-    /// The storage is missing, although the folder contains the keys for the storage.
+    /// The data folder contains a node's cryptographic keys, but the matching storage file is
+    /// missing.
     #[error(
         "data folder {path}: {key} is there, but tern.redb is missing. Put back the tern.redb that \
          belongs to it. If it is lost, move the whole folder away, keep cluster.cookie, and start \
@@ -78,28 +80,30 @@ pub enum DataError {
     NoStorage {
         /// Path of the data folder.
         path: PathBuf,
-        /// File name of a key in the folder.
+        /// Name of a key file that was found in the data folder.
         key: &'static str,
     },
-    /// The cookie of the cluster is malformed or easy to guess.
+    /// The cluster cookie is malformed or easy to guess.
     #[error("{path}: {why}")]
     Cookie {
-        /// Path of the file that contains the cookie.
+        /// Path of the file that contains the cluster cookie.
         path: String,
-        /// The reason why the cookie is refused.
+        /// The reason why the cluster cookie was rejected.
         why: CookieError,
     },
 }
 
-/// An existing data folder that belongs to the user of this process.
+/// A data folder that exists and is owned by the user who runs this process.
 #[derive(Debug)]
 pub struct DataFolder {
     path: PathBuf,
     is_new: bool,
 }
 
-/// Returns advice for a data folder that belongs to another user. A process that runs as root gets
-/// no advice to change the owner, because the folder might belong to a service.
+/// Returns advice for the operator when the data folder belongs to another user. The root user is
+/// advised to run Tern as the folder's owner, using `sudo`. Running `chown` as root would be bad
+/// advice, because the folder might belong to a service account. Making root the folder's owner
+/// would lock the service out of its own data.
 fn owner_advice(path: &Path, owner: u32, me: u32) -> String {
     if me == 0 {
         format!("run this as its owner: sudo -u '#{owner}' tern ..")
@@ -135,8 +139,9 @@ impl DataFolder {
         self.path.join(STORAGE_FILE).exists()
     }
 
-    /// Checks that a folder with keys also contains their storage. The storage may only be missing
-    /// while the node changes its cluster.
+    /// Detects a lost storage file. Returns an error if the data folder contains key files but no
+    /// storage file. A missing storage file is not an error during a join, leave or recovery,
+    /// because the node might have just archived that file.
     ///
     /// * Errors: [`DataError::NoStorage`].
     pub fn check_storage(&self) -> Result<(), DataError> {
@@ -150,14 +155,16 @@ impl DataFolder {
         }
     }
 
-    /// Reads a secret that the node keeps outside its storage; `None` if there is none.
+    /// Reads a secret that the node stores in a separate file, outside the database. Returns `None`
+    /// if that file does not exist.
     ///
     /// * Errors: the file cannot be read, or other users can read it.
     pub fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
         read_secret(&self.path.join(file_of(what)))
     }
 
-    /// Stores a secret durably outside the node's storage; `None` deletes the secret.
+    /// Durably writes a secret to a separate file, outside the database. Passing `None` deletes the
+    /// file.
     ///
     /// * Errors: the file cannot be written or deleted.
     pub fn keep(&self, what: Kept, bytes: Option<&[u8]>) -> io::Result<()> {
@@ -171,9 +178,10 @@ impl DataFolder {
         }
     }
 
-    /// Reads the cluster's cookie. If there is no cookie, generates a new one.
+    /// Reads the cluster cookie, the secret that all nodes share, from its file. If the cookie file
+    /// does not exist, generates and stores a new cookie.
     ///
-    /// * Errors: other users can read the file, or the cookie is easy to guess.
+    /// * Errors: other users can read the file, or the cluster cookie is easy to guess.
     pub fn cookie(&self, draw: impl FnOnce() -> [u8; 32]) -> Result<Zeroizing<String>, DataError> {
         let path = self.cookie_file();
         let error = |source| DataError::File { path: path.clone(), source };
@@ -189,7 +197,7 @@ impl DataFolder {
         Ok(cookie)
     }
 
-    /// Stores the cookie of a cluster, unless the folder already contains a cookie.
+    /// Stores a cluster cookie, unless the data folder already contains one.
     ///
     /// * Errors: the file cannot be written.
     pub fn keep_cookie(&self, cookie: &str) -> io::Result<()> {
@@ -199,26 +207,28 @@ impl DataFolder {
         }
     }
 
-    /// Moves a finished storage to its final place in the data folder. Before this call, the data
-    /// folder counts as empty.
+    /// Moves a newly built storage file from a subfolder into the data folder itself. `has_data`
+    /// ignores subfolders, so the data folder appears empty until the file is moved.
     ///
-    /// * `from`: folder inside the data folder in which the storage was built.
-    /// * Errors: those of the file system.
+    /// * `from`: the subfolder of the data folder in which the storage file was built.
+    /// * Errors: a file system operation fails.
     pub fn adopt_storage(&self, from: &Path) -> io::Result<()> {
         fs::rename(from.join(STORAGE_FILE), self.path.join(STORAGE_FILE))?;
         File::open(&self.path)?.sync_all()?;
         fs::remove_dir_all(from)
     }
 
-    /// Returns the path of the file with the cookie.
+    /// Returns the path of the file that contains the cluster cookie.
     pub fn cookie_file(&self) -> PathBuf {
         self.path.join(COOKIE_FILE)
     }
 
-    /// Moves the storage, its key and the first admin password into a new folder inside the data
-    /// folder. The old data stays on the disk.
+    /// Moves the storage file, its encryption key and the initial admin password into a new
+    /// subfolder of the data folder. No data is deleted.
     ///
-    /// * `why`: the reason as part of the new folder's name, `pre-join` or `removed`.
+    /// * `why`: a short label to include in the name of the new subfolder. The label is
+    ///   `"pre-join"` if the node is about to join a cluster, and `"removed"` if the node is no
+    ///   longer a member.
     /// * Returns the path of the new folder.
     pub fn set_aside(&self, why: &str) -> Result<PathBuf, DataError> {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -238,11 +248,12 @@ impl DataFolder {
         Ok(aside)
     }
 
-    /// Reads the first admin password. If the data folder is new, generates a password from the
-    /// random bytes of `draw`.
+    /// Reads the initial admin password. If the data folder is new, generates a password from the
+    /// random bytes that `draw` returns.
     ///
-    /// * Returns the password, and whether it is new. Returns `None` if an older data folder has no
-    ///   password file. Operators delete this file once they know the password.
+    /// * Returns the password, and whether it was just generated. Returns `None` if an existing
+    ///   data folder has no password file. Operators delete the password file after they have noted
+    ///   the password.
     pub fn admin_password(
         &self,
         draw: impl FnOnce() -> [u8; 32],
@@ -261,7 +272,8 @@ impl DataFolder {
         }
     }
 
-    /// Deletes the file with the first admin password if the password is not valid in this cluster.
+    /// Deletes the file that contains the initial admin password. Call this function if the saved
+    /// password is not valid for the cluster's admin account.
     pub fn forget_password(&self) {
         match fs::remove_file(self.password_file()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -271,13 +283,13 @@ impl DataFolder {
         }
     }
 
-    /// Returns the path of the file with the first admin password.
+    /// Returns the path of the file that contains the initial admin password.
     pub fn password_file(&self) -> PathBuf {
         self.path.join(PASSWORD_FILE)
     }
 }
 
-/// Returns the name of the file that contains this secret.
+/// Returns the name of the file that stores the given secret.
 const fn file_of(what: Kept) -> &'static str {
     match what {
         Kept::NodeKey => "node.key",
@@ -287,14 +299,16 @@ const fn file_of(what: Kept) -> &'static str {
     }
 }
 
-/// Whether Kubernetes has opened a secret file to the pod's own group. For a pod with `fsGroup`, it
-/// gives each file of a volume the mode 0660, and each folder the setgid bit.
+/// Returns whether a secret file's permissions look like the result of a Kubernetes volume mount.
+/// If a pod sets `fsGroup`, Kubernetes changes the mode of every file in a volume to 0660, and sets
+/// the setgid bit on every folder.
 fn is_opened_by_mount(path: &Path, file: &fs::Metadata) -> bool {
     let folder = path.parent().and_then(|folder| fs::metadata(folder).ok());
     file.mode() & 0o777 == 0o660 && folder.is_some_and(|folder| folder.mode() & 0o2000 != 0)
 }
 
-/// Reads a file that only its owner can read. Returns `None` if the file does not exist.
+/// Reads a secret file, and fails if anyone other than the file's owner has access to it. Returns
+/// `None` if the file does not exist.
 pub(crate) fn read_secret(path: &Path) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
     let mut file = match File::open(path) {
         Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -313,8 +327,8 @@ pub(crate) fn read_secret(path: &Path) -> io::Result<Option<Zeroizing<Vec<u8>>>>
     Ok(Some(bytes))
 }
 
-/// Makes a password of 24 characters, in groups of six. Each character has 5 random bits, so the
-/// password has 120 random bits.
+/// Generates a password of 24 characters, in groups of six. Each character has 5 random bits, so
+/// the password has 120 random bits.
 fn password_of(random: &[u8; 32]) -> Zeroizing<String> {
     let mut password = Zeroizing::new(String::new());
     for (position, byte) in random.iter().take(24).enumerate() {

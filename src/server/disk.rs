@@ -1,10 +1,12 @@
-//! The storage of a node on a real disk. One thread writes all waiting batches in one transaction,
-//! with one fsync.
+//! Implements a node's storage on a real disk. A single writer thread commits all pending batches
+//! in one transaction, with one fsync.
 //!
-//! The next transaction contains all batches that arrive during an fsync. An additional file
-//! reserves some disk space. When the disk is full, the thread deletes the reserve file. The freed
-//! space is enough for votes, snapshots, and changes that free more space. When there is enough
-//! free space again, the thread creates a new reserve file.
+//! Batches that arrive during an fsync are grouped into the next transaction. A placeholder file
+//! named `reserve` holds back some disk space for emergencies. When the disk fills up, the writer
+//! thread frees some space by deleting the `reserve` file. The released space lets the node keep
+//! storing Raft votes and snapshots. Deleting data also requires a disk write, so the released
+//! space is used for deletions and other changes that make room. The writer thread recreates the
+//! `reserve` file as soon as the disk has room for it.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
@@ -25,24 +27,25 @@ use tokio::sync::oneshot;
 
 /// Maximum number of batches in one transaction.
 const GROUP_BATCHES: usize = 4_096;
-/// Approximate limit of the bytes in one transaction. A larger transaction would delay all callers
-/// too much.
+/// Approximate maximum size of one transaction, in bytes. A larger transaction would delay all
+/// callers too much.
 const GROUP_BYTES: usize = 4 * 1024 * 1024;
-/// Time for which a measurement of the free disk space stays valid.
+/// How long a measurement of the free disk space is cached.
 const SPACE_VALID: Duration = Duration::from_millis(200);
 /// Name of the file that reserves disk space.
 const RESERVE_FILE: &str = "reserve";
 
-/// The storage file of a node, with the thread that writes it.
+/// A handle to a node's storage file and its writer thread.
 ///
-/// When this value is closed, or its last clone is dropped, the thread writes all submitted batches
-/// and unlocks the folder.
+/// When the handle is closed, or its last clone is dropped, all submitted batches are written and
+/// the data folder is unlocked.
 #[derive(Clone, Debug)]
 pub struct FileDisk {
     writer: Arc<Writer>,
 }
 
-/// A future that resolves when a submitted batch is durable or refused, see [`Disk::commit`].
+/// A future that resolves when a submitted batch has been durably written or rejected; see
+/// [`Disk::commit`].
 #[derive(Debug)]
 pub struct Ticket(oneshot::Receiver<Result<(), StorageError>>);
 
@@ -89,8 +92,8 @@ impl FileDisk {
     ///
     /// * `reserve_bytes`: disk space to reserve ([`host::disk::RESERVE_BYTES`] in production, 0 for
     ///   none).
-    /// * Errors: those of [`Database::open_folder`]; [`StorageError::Io`] if the thread cannot be
-    ///   started.
+    /// * Errors: any error from [`Database::open_folder`], or [`StorageError::Io`] if the writer
+    ///   thread cannot be started.
     pub fn open(folder: &Path, reserve_bytes: u64) -> Result<Self, StorageError> {
         let opened = Folder::open(folder)?;
         let lock = opened.lock();
@@ -110,9 +113,9 @@ impl FileDisk {
         Ok(Self { writer: Arc::new(Writer { shared, thread, folder: lock }) })
     }
 
-    /// Writes the submitted batches, refuses later ones, closes the storage file and unlocks the
-    /// folder. This function blocks until all of this is done. After the call, the storage file can
-    /// be moved or opened again, even if other tasks still have clones of this value.
+    /// Writes the batches already submitted, rejects any later batches, closes the storage file and
+    /// unlocks the data folder. Blocks until the storage is fully closed. After the call, the
+    /// storage file can be moved or reopened, even if other tasks hold clones of this `FileDisk`.
     pub fn close(&self) {
         self.writer.finish();
         self.writer.shared.database.close();
@@ -129,8 +132,8 @@ impl Disk for FileDisk {
         let (answer, ticket) = oneshot::channel();
         let shared = &*self.writer.shared;
         let mut queue = lock(&shared.queue);
-        // If the queue is closed, this function drops the channel for the result. The caller's
-        // `Ticket` then reports that the storage is closed.
+        // If the storage is closed, the batch is not queued. The response channel is then dropped,
+        // so the caller receives `StorageError::Stopped`.
         if !queue.closed {
             queue.waiting.push_back(Waiting { batch, answer });
             shared.filled.notify_one();
@@ -148,7 +151,7 @@ impl Disk for FileDisk {
 }
 
 impl Writer {
-    /// Waits until all submitted batches are written and the thread has ended.
+    /// Waits until all submitted batches have been written and the writer thread has exited.
     fn finish(&self) {
         lock(&self.shared.queue).closed = true;
         self.shared.filled.notify_one();
@@ -172,15 +175,15 @@ impl Shared {
             let (batches, answers): (Vec<_>, Vec<_>) =
                 group.into_iter().map(|waiting| (waiting.batch, waiting.answer)).unzip();
             for (answer, result) in answers.into_iter().zip(self.commit(&batches)) {
-                // An error means that nobody waits for the result, because the caller has dropped
-                // its `Ticket`.
+                // Sending fails only if the caller has dropped its `Ticket` and no longer wants the
+                // result.
                 answer.send(result).ok();
             }
         }
     }
 
-    /// Waits for batches, and returns as many as fit into one transaction. After the queue is
-    /// closed, returns `None` when all batches are written.
+    /// Waits until writes are queued, and removes as many batches from the queue as fit into one
+    /// transaction. Returns `None` when the queue is closed and empty.
     fn next_group(&self) -> Option<Vec<Waiting>> {
         let mut queue = lock(&self.queue);
         while queue.waiting.is_empty() {
@@ -203,8 +206,8 @@ impl Shared {
         let results = self.database.commit(batches);
         let full = results.contains(&Err(StorageError::Full));
         if full && lock(&self.space).give_up_reserve() {
-            // The disk refused the whole transaction, so try all its batches again. A retry is safe
-            // after a full disk, but never after a failed fsync.
+            // The whole transaction failed because the disk was full, so retry all of its batches.
+            // Retrying is safe after a disk-full error, but never after a failed fsync.
             tracing::warn!("disk full: the reserve is given up");
             return self.database.commit(batches);
         }
@@ -212,7 +215,8 @@ impl Shared {
     }
 }
 
-/// Measures the free disk space, and creates or deletes the file that reserves space.
+/// Measures the free disk space, and manages the `reserve` file. That file occupies some space in
+/// advance, and is deleted to make room when the disk fills up.
 #[derive(Debug)]
 struct Space {
     folder: PathBuf,
@@ -227,8 +231,9 @@ impl Space {
         Self { folder: folder.to_path_buf(), reserve_bytes, reserved, measured: None }
     }
 
-    /// Returns the free disk space without the reserve, in bytes. If the reserve file is missing
-    /// and fits on the disk, creates the file first.
+    /// Returns the number of bytes that are available on the disk for normal use. Space that is set
+    /// aside for emergencies (the `reserve` file) does not count as available. If the emergency
+    /// reserve is missing and the disk has room for it, this function first recreates the reserve.
     fn free(&mut self) -> Option<u64> {
         if let Some((at, free)) = self.measured
             && at.elapsed() < SPACE_VALID
@@ -245,12 +250,15 @@ impl Space {
         if self.reserved {
             return Some(free);
         }
-        // The reserve file of an earlier process can have a different size.
+        // The file that reserves emergency disk space might already exist from a previous run,
+        // possibly with a different size.
         let held = reserved_in(&self.folder);
         if free.saturating_add(held) > self.reserve_bytes {
             match allocate(&self.folder.join(RESERVE_FILE), self.reserve_bytes) {
                 Ok(()) => self.reserved = true,
-                // Without a reserve file, the code below subtracts the reserve from the free space.
+                // Failing to create the `reserve` file is not fatal. The reported free space still
+                // excludes `reserve_bytes`, so normal writes leave that many bytes free for
+                // emergencies.
                 Err(error) => tracing::debug!(%error, "cannot make the reserve"),
             }
             if self.reserved {
@@ -260,7 +268,7 @@ impl Space {
         Some(free.saturating_add(held).saturating_sub(self.reserve_bytes))
     }
 
-    /// Deletes the file that reserves disk space, and returns whether there was one.
+    /// Deletes the file that reserves disk space, and returns whether a file was deleted.
     fn give_up_reserve(&mut self) -> bool {
         if self.reserve_bytes == 0 || !self.reserved {
             return false;
@@ -277,14 +285,14 @@ impl Space {
     }
 }
 
-/// Returns the disk space that the reserve in a folder occupies, in bytes. An earlier process may
-/// have created the reserve file.
+/// Returns the number of bytes that the `reserve` file in `folder` occupies on disk. The file might
+/// have been created by a previous run.
 fn reserved_in(folder: &Path) -> u64 {
     let file = fs::metadata(folder.join(RESERVE_FILE));
     file.map_or(0, |file| file.len().min(file.blocks().saturating_mul(512)))
 }
 
-/// The error for a disk that has too little free space for a new node.
+/// The error returned when the disk has too little free space to start a new node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{folder}: {} of disk space are free, but a first start needs {}: {} to hold back for a full \
@@ -298,10 +306,11 @@ pub struct NoRoom {
     reserve: u64,
 }
 
-/// Checks that the disk has space for the reserve and for the first data of a new node.
+/// Checks that the disk has room for a new node's initial data, plus the space held back for
+/// emergencies (`reserve`).
 ///
-/// * Errors: [`NoRoom`]. Its text contains the free space, the necessary space, and advice for the
-///   operator.
+/// * Errors: [`NoRoom`]. The error message states the free space and the required space, and gives
+///   advice to the operator.
 pub fn has_room_to_begin(folder: &Path, reserve: u64) -> Result<(), NoRoom> {
     let Some(free) = available(folder) else { return Ok(()) };
     let free = free.saturating_add(reserved_in(folder));
@@ -311,7 +320,7 @@ pub fn has_room_to_begin(folder: &Path, reserve: u64) -> Result<(), NoRoom> {
     Err(NoRoom { folder: folder.display().to_string(), free, reserve })
 }
 
-/// Formats a number of bytes for people.
+/// Formats a byte count in human-readable units.
 pub(crate) fn amount(bytes: u64) -> String {
     match bytes {
         0..1_048_576 => format!("{} KiB", bytes >> 10),
@@ -320,8 +329,9 @@ pub(crate) fn amount(bytes: u64) -> String {
     }
 }
 
-/// Returns advice for an operator whose disk has only `free` bytes left. The suggested reserve is
-/// half of the usable space, so that the log can use the other half.
+/// Returns advice for an operator whose disk has only `free` bytes left. Suggests a
+/// `storage.reserve` value of at most half the usable disk space, so that the other half remains
+/// for the Raft log.
 fn remedy(free: u64) -> String {
     match (free.saturating_sub(LOW_SPACE_BYTES) / 2) >> 20 {
         0 => "Free some space, or choose another data folder".to_owned(),
@@ -332,8 +342,8 @@ fn remedy(free: u64) -> String {
     }
 }
 
-/// Returns the number of bytes that an ordinary process can still write on the file system of a
-/// folder.
+/// Returns the number of bytes available to an unprivileged process on the file system that
+/// contains `folder`.
 pub(crate) fn available(folder: &Path) -> Option<u64> {
     match rustix::fs::statvfs(folder) {
         Ok(stat) => Some(stat.f_bavail.saturating_mul(stat.f_frsize)),
@@ -344,8 +354,8 @@ pub(crate) fn available(folder: &Path) -> Option<u64> {
     }
 }
 
-/// Creates a file that occupies `bytes` on the disk. If the file cannot be created, or if `bytes`
-/// is 0, no file is left.
+/// Creates a file that occupies `bytes` on the disk. If `bytes` is 0 or the disk space cannot be
+/// allocated, the file is deleted instead.
 fn allocate(path: &Path, bytes: u64) -> io::Result<()> {
     if bytes == 0 {
         return fs::remove_file(path);
@@ -357,7 +367,7 @@ fn allocate(path: &Path, bytes: u64) -> io::Result<()> {
         fs::remove_file(path)?;
         return Err(error.into());
     }
-    // Shorten the file if an earlier process has created a longer one.
+    // Truncate the file, in case a previous run created it with a larger size.
     file.set_len(bytes)
 }
 

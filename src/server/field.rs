@@ -2,12 +2,14 @@
 //! the integration tests. The crate `radio` contains the state machines of the gateways and
 //! devices.
 //!
-//! One thread runs all simulated gateways and devices, and simulates the air between them. The
-//! simulated gateways receive an uplink at the end of its transmission. The simulated devices
-//! receive a downlink at the beginning of its transmission. The caller tells devices to activate
-//! and to send through [`Field`], which reports everything as [`FieldEvent`]s. Other LoRaWAN stacks
-//! can take part: [`Field::transmit`] sends their frames, and [`FieldEvent::Radiated`] contains the
-//! downlinks.
+//! One thread runs all simulated gateways and devices, and simulates the radio links between them.
+//! The simulated gateways receive an uplink at the end of its transmission. The simulated devices
+//! receive a downlink at the beginning of its transmission. The caller controls the simulation
+//! through a [`Field`] handle, for example to make a device join the network or send an uplink. The
+//! caller receives a [`FieldEvent`] for everything that happens in the simulation. A device that
+//! runs on another LoRaWAN stack can also use the simulated gateways. To connect an external
+//! device, pass its uplinks to [`Field::transmit`]. To receive that device's downlinks, watch for
+//! [`FieldEvent::Radiated`] events, which report the gateways' transmissions.
 
 use std::collections::VecDeque;
 use std::io;
@@ -29,31 +31,33 @@ use tokio::sync::mpsc;
 
 use crate::world::RealWorld;
 
-/// Maximum number of requests, and of datagrams, that can wait for the thread of the simulation.
+/// Capacity of the simulation thread's request queue, and also of its datagram queue.
 const QUEUE_MAX: usize = 1_024;
-/// Longest UDP datagram, in bytes.
+/// Maximum size of a UDP datagram, in bytes.
 const DATAGRAM_MAX: usize = 65_535;
-/// Longest time that the thread of the simulation sleeps when nothing is due.
+/// Maximum time that the simulation thread sleeps when no work is scheduled.
 const IDLE: Duration = Duration::from_secs(1);
-/// Signal strength of all downlinks, and of the uplinks of other LoRaWAN stacks.
+/// The signal strength reported for all downlinks, and for uplinks that the caller injects with
+/// `Field::transmit`.
 const NEAR: Signal = Signal { rssi_dbm: -57, snr_ddb: 95 };
 
-/// A simulated device, and how strongly each gateway receives it.
+/// A simulated device and its signal strength at each gateway.
 #[derive(Clone, Debug)]
 pub struct FieldDevice {
     /// The configuration of the device.
     pub config: DeviceConfig,
-    /// How each gateway receives the device, in the order of [`FieldConfig::gateways`]; `None` if a
-    /// gateway cannot receive it.
+    /// The device's signal strength at each gateway, in the order of [`FieldConfig::gateways`].
+    /// `None` means that the gateway cannot hear the device.
     pub signals: Vec<Option<Signal>>,
 }
 
-/// The configuration of simulated gateways and devices, and the servers to which the gateways send.
+/// Configuration for the simulated gateways and devices, including the addresses of the network
+/// servers.
 #[derive(Clone, Debug)]
 pub struct FieldConfig {
     /// UDP addresses of the servers. The first gateway sends to the first server, the second
-    /// gateway to the second, and so on. With fewer servers than gateways, the assignment starts
-    /// again at the first server.
+    /// gateway to the second, and so on. If there are fewer servers than gateways, the assignment
+    /// wraps around to the first server.
     pub servers: Vec<SocketAddr>,
     /// The configurations of the gateways.
     pub gateways: Vec<ForwarderConfig>,
@@ -61,24 +65,25 @@ pub struct FieldConfig {
     pub devices: Vec<FieldDevice>,
 }
 
-/// An event of a simulated gateway or device.
+/// An event reported by a simulated gateway or device.
 #[derive(Clone, Debug)]
 pub enum FieldEvent {
-    /// A device did something.
+    /// A simulated device has produced an effect, such as transmitting a frame.
     Device {
         /// DevEUI of the device.
         dev_eui: DevEui,
-        /// The action of the device.
+        /// What the simulated device did, such as transmitting a frame.
         effect: DeviceEffect,
     },
-    /// A simulated device cannot activate or send now, although a caller has requested it.
+    /// The caller asked a simulated device to activate or to send an uplink, but the device cannot
+    /// do so at the moment.
     Refused {
         /// DevEUI of the device.
         dev_eui: DevEui,
         /// The reason why the device cannot carry out the request.
         why: SendError,
     },
-    /// A gateway has begun to send a frame.
+    /// A gateway has started to transmit a downlink.
     Radiated {
         /// EUI of the gateway.
         gateway: GatewayEui,
@@ -89,10 +94,10 @@ pub enum FieldEvent {
     Decided {
         /// EUI of the gateway.
         gateway: GatewayEui,
-        /// The gateway's answer to the server.
+        /// The status that the gateway reports to the server.
         status: TxStatus,
     },
-    /// The server has acknowledged an uplink to a gateway.
+    /// The server has acknowledged an uplink that a gateway forwarded.
     Accepted {
         /// EUI of the gateway.
         gateway: GatewayEui,
@@ -121,18 +126,19 @@ struct Datagram {
     bytes: Vec<u8>,
 }
 
-/// The reason why the thread of the simulation did not accept a request.
+/// The reason why the simulation thread did not accept a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FieldError {
-    /// The queue of requests to the simulation is full.
+    /// The simulation's request queue is full.
     #[error("{QUEUE_MAX} orders wait already")]
     Full,
-    /// The thread of the simulation has ended.
+    /// The simulation thread has exited.
     #[error("the field's thread has ended")]
     Ended,
 }
 
-/// Running simulated gateways and devices, which stop when this value is dropped.
+/// A handle to a running simulation of gateways and devices. Dropping the handle stops the
+/// simulation.
 #[derive(Debug)]
 pub struct Field {
     orders: Option<mpsc::Sender<Order>>,
@@ -143,7 +149,7 @@ pub struct Field {
 impl Field {
     /// Binds two loopback sockets for each gateway, and starts the gateways.
     ///
-    /// * `report`: a function that receives each event on the thread of the simulation, and that
+    /// * `report`: a callback that is called on the simulation thread for each event. The callback
     ///   must not block.
     /// * Errors: a socket cannot be bound, or the thread cannot be started.
     pub fn start(
@@ -187,16 +193,16 @@ impl Field {
         self.order(Order::Send(dev_eui, uplink))
     }
 
-    /// Sends a frame from another LoRaWAN stack. Every gateway receives the frame when its
-    /// transmission ends.
+    /// Transmits an uplink on behalf of a device that runs on another LoRaWAN stack. Every
+    /// simulated gateway receives the frame as soon as the frame's airtime has elapsed.
     ///
     /// * Errors: the same as for [`Self::join`].
     pub fn transmit(&self, frame: OnAir) -> Result<(), FieldError> {
         self.order(Order::Transmit(frame))
     }
 
-    /// Redirects a simulated gateway to another server. The gateway sends PULL_DATA at once, so
-    /// that the new server can send downlinks.
+    /// Redirects a simulated gateway to another server. The gateway immediately sends a PULL_DATA,
+    /// so that the new server can send downlinks.
     ///
     /// * `gateway`: the index of the gateway in [`FieldConfig::gateways`].
     /// * Errors: the same as for [`Self::join`].
@@ -204,7 +210,7 @@ impl Field {
         self.order(Order::Point(gateway, server))
     }
 
-    /// Returns the time on the clock of the simulation.
+    /// Returns the current time on the simulation's clock.
     pub fn now(&self) -> Instant {
         self.world.now().instant
     }
@@ -222,8 +228,8 @@ impl Drop for Field {
     fn drop(&mut self) {
         self.orders = None;
         if let Some(thread) = self.thread.take() {
-            // An error means that the thread has panicked. The reason for the panic is already
-            // printed.
+            // `join` returns an error only if the thread panicked. Ignore the error, because the
+            // panic message has already been printed.
             let _ = thread.join();
         }
     }
@@ -233,7 +239,7 @@ struct Gateway {
     forwarder: Forwarder,
     up: Arc<UdpSocket>,
     down: Arc<UdpSocket>,
-    /// The token of the gateway's last PUSH_DATA, and the frames in it.
+    /// The token and the frames of the gateway's most recent PUSH_DATA.
     pushed: Option<(u16, Vec<Bytes>)>,
 }
 
@@ -250,7 +256,8 @@ impl Gateway {
         let _ = self.up.try_send(bytes);
     }
 
-    /// Returns the frames that the server acknowledges with this datagram.
+    /// Checks whether a datagram is the server's PUSH_ACK for this gateway's latest PUSH_DATA. If
+    /// so, returns the frames that the PUSH_DATA contained.
     fn accepted(&mut self, bytes: &[u8]) -> Vec<Bytes> {
         let Ok(Downward::PushAck { token }) = parse_downward(bytes) else { return Vec::new() };
         let pushed = self.pushed.take_if(|(pushed, _)| *pushed == token);
@@ -259,18 +266,20 @@ impl Gateway {
 
     async fn point(&mut self, now: Instant, server: SocketAddr) {
         for socket in [&self.up, &self.down] {
-            // If the gateway cannot reach the server, the simulation loses datagrams but continues.
+            // Ignore a failure to connect: the gateway's datagrams are lost, but the simulation
+            // keeps running.
             let _ = socket.connect(server).await;
         }
         self.forwarder.start(now);
     }
 }
 
-/// A frame during its transmission. The gateways receive the frame when its transmission ends.
+/// A frame that is currently being transmitted. The gateways receive the frame as soon as its
+/// airtime has elapsed.
 struct Flying {
     frame: OnAir,
-    /// Index of the device that sends the frame; `None` if the frame comes from another LoRaWAN
-    /// stack.
+    /// Index of the simulated device that sends the frame, or `None` if the caller injected the
+    /// frame with `Field::transmit`.
     from: Option<usize>,
 }
 
@@ -279,7 +288,7 @@ struct Ground {
     gateways: Vec<Gateway>,
     devices: Vec<(Device, Vec<Option<Signal>>)>,
     flying: Vec<Flying>,
-    /// Downlinks that the gateways begin to transmit now.
+    /// Downlinks that the gateways have just started to transmit.
     begun: VecDeque<OnAir>,
     report: Box<dyn FnMut(FieldEvent) + Send>,
 }
@@ -373,8 +382,8 @@ impl Ground {
         }
     }
 
-    /// Does all work of the simulation that is due. Devices first receive the frames that begin
-    /// now, and then handle their timeouts, because a timeout can close a receive window.
+    /// Performs all simulation work that is due. Downlinks are delivered before the devices' timers
+    /// fire, because a timer can close a receive window.
     fn settle(&mut self) {
         loop {
             let now = self.now();
@@ -407,7 +416,7 @@ impl Ground {
         }
     }
 
-    /// Passes each completely transmitted frame to the gateways.
+    /// Delivers each fully transmitted frame to the gateways.
     fn land(&mut self, now: Instant) {
         let mut number = 0;
         while let Some(flying) = self.flying.get(number) {
@@ -482,7 +491,8 @@ impl Ground {
 async fn socket(server: SocketAddr) -> io::Result<Arc<UdpSocket>> {
     let socket = UdpSocket::bind(("127.0.0.1", 0)).await?;
     socket.connect(server).await?;
-    // Wait until the socket is ready, because tokio would otherwise refuse the first datagram.
+    // Until tokio has seen that a new socket is writable, `try_send` fails with `WouldBlock`. Wait
+    // until the socket is writable, or the first datagram would be lost.
     socket.writable().await?;
     Ok(Arc::new(socket))
 }
@@ -502,7 +512,7 @@ async fn receive(
                     return;
                 }
             }
-            // No server listens at this gateway's target address at the moment.
+            // No server is currently listening at this gateway's target address.
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }

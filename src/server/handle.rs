@@ -1,5 +1,5 @@
-//! Defines the handle through which the web layer calls a node. The handle is one asynchronous
-//! function, so the web layer does not depend on the code that runs the node.
+//! Defines the handle that the web layer uses to call a node's API. The handle wraps an async
+//! callback, so the web layer does not depend on the code that runs the node.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -20,8 +20,8 @@ type Call = dyn Fn(Credentials, Operation) -> Pin<Box<dyn Future<Output = CallRe
 type BackUp =
     dyn Fn(Secret, bool) -> Pin<Box<dyn Future<Output = Option<Pieces>> + Send>> + Send + Sync;
 
-/// Calls the API of a node. All clones of a handle call the same node. If the caller drops the
-/// future of a call, the node might still execute the operation.
+/// A handle for calling a node's API. Cloning the handle gives another handle to the same node. If
+/// the caller drops the future of a call, the node might still execute the operation.
 #[derive(Clone)]
 pub struct NodeHandle {
     call: Arc<Call>,
@@ -47,10 +47,11 @@ impl NodeHandle {
         }
     }
 
-    /// Returns a handle that can also write backups.
+    /// Returns a handle that can also create backups.
     ///
-    /// * `back_up`: function that starts a backup with this passphrase. The second argument says
-    ///   whether the backup omits events. The function returns `None` if no node is running.
+    /// * `back_up`: a callback that starts a backup. The callback's first argument is the backup's
+    ///   passphrase. The callback's second argument is `true` if the backup should omit events. The
+    ///   callback returns `None` if no node is running.
     #[must_use]
     pub fn with_backups<F, Fut>(self, back_up: F) -> Self
     where
@@ -62,15 +63,15 @@ impl NodeHandle {
         Self { back_up: Some(back_up), ..self }
     }
 
-    /// Starts a backup: see [`Self::with_backups`]. The caller must first check the rights of the
-    /// user.
+    /// Starts a backup: see [`Self::with_backups`]. The caller must first check that the user has
+    /// permission to create a backup.
     pub async fn back_up(&self, passphrase: Secret, without_events: bool) -> Option<Pieces> {
         self.back_up.as_ref()?(passphrase, without_events).await
     }
 
-    /// Calls an API operation and waits for its answer.
+    /// Calls an API operation and waits for the response.
     ///
-    /// * Errors: the node's error.
+    /// * Errors: any API error that the node returns.
     pub async fn call(&self, credentials: Credentials, operation: Operation) -> CallResult {
         (self.call)(credentials, operation).await
     }

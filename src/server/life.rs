@@ -1,8 +1,8 @@
-//! Runs the node of this process, and restarts it when it changes its cluster.
+//! Runs this process's node, and restarts the node when it joins or leaves a cluster.
 //!
-//! A node that joins another cluster or leaves its own cluster restarts with an empty storage. HTTP
-//! and the local socket stay open during the restart. A node that other members have removed does
-//! not restart, and the process ends.
+//! A node that joins another cluster or leaves its current cluster restarts with empty storage. The
+//! HTTP listeners and the Unix socket stay open while the node restarts. If other members remove
+//! the node from the cluster, the node does not restart and the process exits.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,21 +22,23 @@ use crate::run::{self, Begun, Prepared, Running, ServeError, ServeSettings};
 use crate::seen::LastSeen;
 use crate::world::{RealWorld, Reason};
 
-/// Time limit for the node to list its gateways before a stop.
+/// During shutdown, the server queries the node for each gateway's last-seen time. This is the
+/// timeout for that query.
 const NOTE_MAX: Duration = Duration::from_secs(1);
 
-/// The node of this process. A process can run several nodes in succession, but never two at once.
+/// Manages the lifecycle of the node that runs in this process. A process can run several node
+/// instances one after another, but never two at the same time.
 #[derive(Clone)]
 pub struct Life {
     settings: Arc<ServeSettings>,
     current: Arc<Mutex<Option<Handle<RealWorld>>>>,
-    /// The reason why the node takes no part in its cluster yet.
+    /// The reason why the node is not yet participating in its cluster.
     reason: Arc<Mutex<Reason>>,
     seen: Arc<LastSeen>,
 }
 
 impl Life {
-    /// Prepares to run a node with `settings`, but does not start it yet.
+    /// Prepares to run a node with `settings`, but does not start the node yet.
     pub fn new(settings: ServeSettings) -> Self {
         let seen = Arc::new(LastSeen::read(&settings.data));
         let (current, reason) = (Arc::default(), Arc::default());
@@ -51,8 +53,8 @@ impl Life {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = handle;
     }
 
-    /// Returns a handle that passes each call to the node that currently runs. If no node runs at
-    /// the moment, calls fail with the error that the node is starting.
+    /// Returns a handle that forwards each API call to whichever node instance is currently
+    /// running. While no node is running, most API calls fail with an "unavailable" error.
     pub fn node(&self) -> NodeHandle {
         let (life, of_backups) = (self.clone(), self.clone());
         let handle = NodeHandle::new(move |credentials, operation| {
@@ -78,7 +80,9 @@ impl Life {
                     return Ok(Outcome::Metrics(vec![gauge(READY, help, 0.0)]));
                 }
                 let is_doubtful = !waits.is_empty();
-                // The node cannot check a token yet.
+                // The node has not finished booting, so it cannot verify tokens yet. Only an
+                // operator on the local Unix socket is allowed to read the discovery status or to
+                // request a recovery.
                 if let (Operation::GetDiscovery, Credentials::Local) = (&operation, &credentials) {
                     return Ok(Outcome::Discovery(Box::new(board.info())));
                 }
@@ -120,17 +124,18 @@ impl Life {
         Some(take(frozen, order))
     }
 
-    /// Runs the node, with restarts, until it fails or is removed from its cluster.
+    /// Runs the node, restarting it as needed, until the node fails or is removed from its cluster.
     ///
-    /// * `ready`: a function to call whenever a node has become ready.
-    /// * Returns the folder to which the data of a removed node was moved.
+    /// * `ready`: a callback that is called each time the node becomes ready.
+    /// * Returns the folder to which the removed node's data was moved.
     /// * Errors: the reason why the node cannot continue.
     pub async fn live(
         &self,
         mut prepared: Prepared,
         ready: impl AsyncFn(Running),
     ) -> Result<PathBuf, ServeError> {
-        // The task ends with this function, because the set aborts its tasks when it is dropped.
+        // The discovery task is aborted when this function returns, because dropping a `JoinSet`
+        // aborts its tasks.
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(self.settings.cluster.discovery.clone().run());
         loop {
@@ -145,13 +150,14 @@ impl Life {
                 let world = RealWorld::new(self.folder()?, self.settings.cluster.family);
                 service::carry_frames(&world, &disk).map_err(StartError::Form)?;
             }
-            // Close the storage explicitly, because a task of the ended node might still read it.
-            // The next node opens a new storage.
+            // Close the storage explicitly. A background task of the stopped node might still hold
+            // a handle to the storage, so dropping `disk` is not enough. The restarted node will
+            // open its own handle to the storage.
             tokio::task::spawn_blocking(move || disk.close()).await.ok();
             match ended {
                 Ended::Failed(text) => return Err(ServeError::Failed(text)),
                 Ended::Rejoin => drop(self.folder()?.set_aside("pre-join")?),
-                // The next start uses the same storage.
+                // The node restarts with its existing storage.
                 Ended::Again | Ended::Recover => {}
                 Ended::Removed => {
                     if let Some(aside) = self.set_aside()? {
@@ -163,7 +169,7 @@ impl Life {
         }
     }
 
-    /// Runs a node until it ends, and returns the reason.
+    /// Runs a node until it stops, and returns the reason why it stopped.
     async fn serve(&self, begun: Begun, ready: &impl AsyncFn(Running)) -> Ended {
         let handle = begun.handle.clone();
         self.become_current(Some(handle.clone()));
@@ -185,10 +191,12 @@ impl Life {
         Ok(DataFolder::open(&self.settings.data)?)
     }
 
-    /// Moves the data of the former cluster into a separate folder.
+    /// Archives the data of a node that is no longer a member of its cluster.
     ///
-    /// * Returns the new folder; `None` if the node left its cluster at an operator's request. A
-    ///   node that leaves at an operator's request continues alone.
+    /// * The return value tells the caller whether to exit. `Some(path)` means that the node was
+    ///   removed from the cluster and the process must exit. `path` is the folder to which the
+    ///   node's data was moved. `None` means that the node left voluntarily (`tern cluster leave`),
+    ///   and the process continues as a standalone node.
     fn set_aside(&self) -> Result<Option<PathBuf>, ServeError> {
         let folder = self.folder()?;
         let world = RealWorld::new(self.folder()?, self.settings.cluster.family);
@@ -199,16 +207,17 @@ impl Life {
         Ok(Some(aside).filter(|_| !goes_on))
     }
 
-    /// Drains the node of this process if one runs: see [`Handle::drain`].
+    /// Prepares the node for a graceful shutdown (see [`Handle::drain`]). Does nothing if no node
+    /// is running.
     pub async fn drain(&self) {
         if let Some(handle) = self.current() {
             handle.drain().await;
-            // Limit the wait, because a node without a quorum might never answer.
+            // Use a timeout, because a node without a quorum might never respond.
             let _ = tokio::time::timeout(NOTE_MAX, self.seen.note(&handle)).await;
         }
     }
 
-    /// Stops the node of this process if one runs.
+    /// Stops this process's node if it is running.
     pub async fn stop(&self) {
         if let Some(handle) = self.current() {
             handle.stop().await;

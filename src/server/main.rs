@@ -1,4 +1,4 @@
-//! The program `tern`, which runs the command line of the crate `server`.
+//! The entry point of the `tern` binary. All the work is done in `server::main`.
 
 fn main() -> std::process::ExitCode {
     server::main()

@@ -1,6 +1,6 @@
-//! Generates the pages of the manual that describe this package. Each test renders a page and
-//! compares it with the file in `docs/`. The explanatory text is in templates. A line `{{name}}` in
-//! a template is replaced by a part that is generated from the code.
+//! Generates this package's part of the user manual. Each test renders a page and compares it with
+//! the file in `docs/`. The explanatory text is in templates. Each `{{name}}` line in a template is
+//! a placeholder for text that is generated from the code.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -12,10 +12,12 @@ mod page;
 
 const COMMAND: &str = "cargo test -p tern --lib manual";
 
-/// Fills a template and compares the result with the page in `docs/`.
+/// Renders a manual page from a template, and checks that the result matches the file `name` in
+/// `docs/`.
 ///
-/// * `template`: path of the template below `src/server`.
-/// * `part`: returns the text for a name in braces.
+/// * `template`: the path of the template, relative to `src/server`.
+/// * `part`: a callback that receives the name of a `{{placeholder}}` and returns the replacement
+///   text.
 pub(crate) fn hold(name: &str, template: &str, mut part: impl FnMut(&str) -> String) {
     let mut made = String::new();
     for line in read(template).lines() {
@@ -29,8 +31,8 @@ pub(crate) fn hold(name: &str, template: &str, mut part: impl FnMut(&str) -> Str
     page::hold(name, &made, COMMAND);
 }
 
-/// Reads a file of this package. The file is read when the test runs, so that new prose does not
-/// require a new build.
+/// Reads a file in this package. The file is read when the test runs, so editing a template does
+/// not require a rebuild.
 pub(crate) fn read(path: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))

@@ -1,5 +1,5 @@
-//! Finds the process that uses a port, so that an error message can contain its name. The
-//! information comes from /proc.
+//! Finds the process that is using a port, so that an error message can name that process. The
+//! information about processes and sockets comes from /proc.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -9,14 +9,15 @@ use std::net::SocketAddr;
 pub(crate) struct Holder {
     /// Process id.
     pub(crate) pid: u32,
-    /// Name of the program that the process runs.
+    /// Name of the program that the process is running.
     pub(crate) name: String,
 }
 
 /// Finds the process that uses the port of `address`.
 ///
 /// * `what`: the protocol, `udp` or `tcp`.
-/// * Returns `None` if no process uses the port, or if that process belongs to another user.
+/// * Returns `None` if no process is using the port, or if the process using the port belongs to
+///   another user.
 pub(crate) fn holder(what: &str, address: SocketAddr) -> Option<Holder> {
     let mut bound = bound(what);
     bound.retain(|(port, _)| *port == address.port());
@@ -30,7 +31,8 @@ pub(crate) fn holder(what: &str, address: SocketAddr) -> Option<Holder> {
     Some(Holder { pid, name: name.trim().to_owned() })
 }
 
-/// Returns the ports at which a process listens; `None` if it belongs to another user.
+/// Returns the ports that a process is listening on, or `None` if the process belongs to another
+/// user.
 ///
 /// * `what`: the protocol, `udp` or `tcp`.
 pub(crate) fn ports_of(pid: u32, what: &str) -> Option<Vec<u16>> {
@@ -38,16 +40,18 @@ pub(crate) fn ports_of(pid: u32, what: &str) -> Option<Vec<u16>> {
     Some(bound(what).into_iter().filter(|one| own.contains(&one.1)).map(|one| one.0).collect())
 }
 
-/// Returns the inodes of a process's sockets; `None` if it belongs to another user.
+/// Returns the inode numbers of a process's sockets, or `None` if the process belongs to another
+/// user.
 fn sockets_of(pid: u32) -> Option<Vec<u64>> {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten();
     let links: Vec<_> = files.filter_map(|file| fs::read_link(file.path()).ok()).collect();
     let inodes = links.iter().filter_map(|link| inode_of_link(&link.to_string_lossy()));
-    // Root in a container may list the files of another user, but not follow them.
+    // In a container, root might be able to list the file descriptors of another user's process but
+    // be unable to read their symlinks.
     (!links.is_empty()).then(|| inodes.collect())
 }
 
-/// Returns the port and the inode of each socket that waits for clients.
+/// Returns the port and inode number of each listening TCP socket or bound UDP socket.
 fn bound(what: &str) -> Vec<(u16, u64)> {
     [what.to_owned(), format!("{what}6")]
         .iter()
@@ -56,9 +60,9 @@ fn bound(what: &str) -> Vec<(u16, u64)> {
         .collect()
 }
 
-/// Returns the port and the inode of each socket in a table of /proc/net.
+/// Parses a socket table from /proc/net, and returns the port and inode number of each socket.
 ///
-/// * `listening_only`: for TCP, whether to return only sockets that listen (state 0A).
+/// * `listening_only`: whether to return only TCP sockets in the LISTEN state (0A).
 fn rows_of(table: &str, listening_only: bool) -> Vec<(u16, u64)> {
     let mut rows = Vec::new();
     for line in table.lines().skip(1) {

@@ -1,5 +1,6 @@
-//! Starts one node on a real computer. Opens the node's data folder and its storage, lets the node
-//! join or found a cluster, and waits until it is ready.
+//! Starts a node with real sockets, disks and clocks. First the data folder and the storage are
+//! opened. The node then joins a cluster or creates a new one. Finally, startup waits until the
+//! node can serve traffic.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -30,83 +31,90 @@ use crate::disk::{FileDisk, NoRoom, has_room_to_begin};
 use crate::doors::MqttOptions;
 use crate::world::{Family, RealWorld, Reason, draw};
 
-/// Number of the data key, which encrypts the keys in the storage. Each encrypted key contains the
-/// number of the data key that decrypts it.
+/// ID of the data key, which is used to encrypt the keys held in storage. Each encrypted key
+/// records the ID of the data key that is needed to decrypt it.
 const DATA_KEY: u32 = 1;
-/// Time between two checks whether a starting node is ready.
+/// Interval at which a starting node is polled for readiness.
 const READY_POLL: Duration = Duration::from_millis(2);
-/// Time between two log messages that say why a starting node is not ready yet.
+/// How long a starting node waits before it first logs why it is not ready. The delay doubles after
+/// each message.
 const TELL_EVERY: Duration = Duration::from_secs(10);
 
-/// The settings of a node, as `tern serve` reads them.
+/// A node's settings, as loaded by `tern serve`.
 #[derive(Clone, Debug)]
 pub struct ServeSettings {
     /// Path of the data folder.
     pub data: PathBuf,
-    /// UDP addresses at which the node receives datagrams from gateways.
+    /// UDP addresses on which the node receives datagrams from gateways.
     pub gateways: Vec<SocketAddr>,
-    /// TCP address at which the MQTT broker listens.
+    /// TCP address on which the MQTT broker listens.
     pub mqtt: SocketAddr,
-    /// Further listeners and options of the MQTT broker.
+    /// Additional listeners and options for the MQTT broker.
     pub mqtt_options: MqttOptions,
-    /// TCP address at which the web layer listens. The node only reports this address, because the
-    /// web layer binds the socket.
+    /// TCP address on which the web layer listens. The web layer binds the HTTP socket; the node
+    /// uses this address only in its status information.
     pub http: SocketAddr,
     /// Maximum number of simultaneous MQTT connections.
     pub connections_max: usize,
-    /// Region of new device profiles, like `EU868`.
+    /// Default region for new device profiles, such as `EU868`.
     pub region: String,
-    /// Uplink channels of new device profiles in regions with a fixed channel plan.
+    /// Default uplink channels for new device profiles in regions with a fixed channel plan.
     pub channels: Option<ChannelSet>,
     /// NetID of the network.
     pub net_id: NetId,
-    /// Time for which the node collects copies of an uplink.
+    /// The deduplication window, during which the node collects copies of an uplink.
     pub dedup: Duration,
-    /// Time that an application has to answer an uplink after the deduplication window.
+    /// Extra delay after the deduplication window has closed, so that an application has time to
+    /// respond to the uplink with a downlink.
     pub downlink_wait: Duration,
-    /// Minimum time between sending a downlink to the gateway and the receive window.
+    /// The node must send a downlink to the gateway at least this long before the device's receive
+    /// window opens.
     pub gateway_delay: Duration,
-    /// Longest time that a persistent MQTT session outlives its connection, in seconds.
+    /// Maximum time for which a persistent MQTT session is kept after its client disconnects, in
+    /// seconds.
     pub session_expiry_s: u32,
-    /// Name of the cluster. The nodes derive the key for their connections to each other from this
-    /// name and the cookie.
+    /// Name of the cluster. The key that secures connections between nodes is derived from the
+    /// cluster name and the cluster cookie.
     pub cluster_name: String,
-    /// A member counts as down if no message from it has arrived for this time.
+    /// A cluster member is considered down if no message has been received from it for this long.
     pub ticktime: Duration,
-    /// The settings of the node as a member of a cluster.
+    /// The node's cluster membership settings.
     pub cluster: ClusterSettings,
-    /// Disk space that the node reserves for use on a full disk, in bytes.
+    /// Disk space in bytes that the node preallocates as an emergency reserve, in case the disk
+    /// fills up.
     pub reserve_bytes: u64,
-    /// Memory and disk space for frames that wait for a quorum, in bytes.
+    /// Maximum total size, in bytes, of the uplinks that are buffered while there is no quorum. The
+    /// buffer is held in memory and mirrored on disk.
     pub hold_bytes: usize,
-    /// Whether a frame must be on two disks before the node acknowledges it without a quorum.
+    /// Whether to require a backup copy of each uncommitted uplink. With this option, a node that
+    /// has no quorum acknowledges an uplink only after two nodes have stored it on disk.
     pub needs_second: bool,
-    /// How the node behaves as a member of its cluster.
+    /// The rules that govern the node's behavior in its cluster.
     pub rules: Rules,
 }
 
-/// Settings of a node as a member of a cluster.
+/// A node's cluster membership settings.
 #[derive(Clone, Debug)]
 pub struct ClusterSettings {
     /// Name of the node, like `tern@host`.
     pub name: String,
-    /// Addresses at which the node can listen for other nodes. The node uses the first free address
-    /// of this list.
+    /// Candidate addresses on which the node listens for connections from other nodes. The node
+    /// binds to the first address in this list that is not in use.
     pub listen: Vec<SocketAddr>,
-    /// Address at which other nodes reach this node. Port 0 means the port on which the node
-    /// listens.
+    /// The address that other nodes use to connect to this node. Port 0 in this address stands for
+    /// the port that the node actually listens on.
     pub address: String,
-    /// The IP version of connections between nodes.
+    /// The IP version to use for connections between nodes.
     pub family: Family,
-    /// The cookie of the cluster; `None` if it must be read from the data folder.
+    /// The cluster cookie (the shared secret), or `None` to read the cookie from the data folder.
     pub cookie: Option<Zeroizing<String>>,
-    /// How the node becomes a member of a cluster if its storage is empty.
+    /// Determines how a node without stored data joins an existing cluster or creates a new one.
     pub beginning: Beginning,
-    /// Where the node looks for other nodes.
+    /// Configuration for discovering other nodes.
     pub discovery: Discovery,
 }
 
-/// The reason why a node does not start.
+/// The reason why a node failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// The node cannot use its data folder.
@@ -115,27 +123,29 @@ pub enum ServeError {
     /// The storage cannot be opened.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// A socket cannot be bound, the log cannot be opened, or the node cannot become a member of a
+    /// A socket cannot be bound, the Raft log cannot be opened, or the node cannot join or found a
     /// cluster.
     #[error(transparent)]
     Start(#[from] StartError),
     /// The disk has too little free space for a new node.
     #[error(transparent)]
     NoRoom(#[from] NoRoom),
-    /// The node has ended.
+    /// The node has stopped because of an error.
     #[error("{0}")]
     Failed(String),
 }
 
-/// A node that is ready, with the data that the start message shows to the operator.
+/// A node that is ready to serve. The remaining fields, apart from `handle`, are printed in the
+/// startup message.
 pub struct Running<W: World = RealWorld> {
-    /// The handle that calls the node.
+    /// The handle for calling the node.
     pub handle: Handle<W>,
     /// Path of the node's data folder.
     pub data: PathBuf,
-    /// The first admin password, if this start has generated it.
+    /// The initial admin password, if it has just been generated and the startup message should
+    /// print it.
     pub new_password: Option<Zeroizing<String>>,
-    /// Path of the file with the first admin password.
+    /// Path of the file that contains the initial admin password.
     pub password_file: PathBuf,
 }
 
@@ -158,14 +168,16 @@ impl Prepared {
         &self.disk
     }
 
-    /// Returns the reason why the node takes no part in its cluster yet.
+    /// Returns the reason why the node is not yet participating in its cluster.
     pub fn reason(&self) -> Reason {
         self.world.reason()
     }
 
-    /// Lets the node run in another world, for example one with a simulated fault.
+    /// Makes the node use a different implementation of the `World` trait, for example one that
+    /// injects faults.
     ///
-    /// * `wrap`: makes the other world from the real one.
+    /// * `wrap`: a function that builds the replacement `World` implementation from the
+    ///   `RealWorld`.
     pub fn within<W>(self, wrap: impl FnOnce(RealWorld) -> W) -> Prepared<W> {
         let Self { folder, cookie, world, disk } = self;
         Prepared { folder, cookie, world: wrap(world), disk }
@@ -174,7 +186,7 @@ impl Prepared {
 
 /// A node that is a member of a cluster but might not be ready yet.
 pub struct Begun<W: World = RealWorld> {
-    /// The handle that calls the node.
+    /// The handle for calling the node.
     pub handle: Handle<W>,
     folder: DataFolder,
     password: Option<(Zeroizing<String>, bool)>,
@@ -183,7 +195,7 @@ pub struct Begun<W: World = RealWorld> {
 
 /// Starts a node, and waits until it is ready.
 ///
-/// * Errors: [`ServeError`]. After an error, no part of the node is running.
+/// * Errors: [`ServeError`]. If startup fails, no part of the node is left running.
 pub async fn start(settings: &ServeSettings) -> Result<Running, ServeError> {
     let begun = begin(settings, prepare(settings)?).await?;
     let handle = begun.handle.clone();
@@ -194,9 +206,9 @@ pub async fn start(settings: &ServeSettings) -> Result<Running, ServeError> {
     }
 }
 
-/// Opens the data folder and the storage in it, and locks the storage against other processes. When
-/// the node moves to another cluster, it moves its old storage to a separate folder, and opens an
-/// empty storage.
+/// Opens the data folder and its storage, and locks the storage against other processes. If the
+/// node is switching to another cluster, this function moves the old storage to a separate folder
+/// and opens empty storage instead.
 ///
 /// * Errors: [`ServeError`].
 pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
@@ -207,7 +219,8 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     }
     let setting = settings.cluster.cookie.as_ref().map(|cookie| cookie.as_str());
     if setting.is_none() {
-        // A bad cookie file must stop the start before a storage is made.
+        // Check the cookie file first, so that an invalid cookie aborts startup before any storage
+        // is created.
         folder.cookie(draw)?;
     }
     let world = RealWorld::new(DataFolder::open(&settings.data)?, settings.cluster.family);
@@ -225,15 +238,17 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     Ok(Prepared { folder, cookie: cookies.current(), world: world.with_cookies(cookies), disk })
 }
 
-/// Starts a node, and waits without a time limit until it is a member of a cluster.
+/// Starts a node, and waits indefinitely until the node is a member of a cluster.
 ///
-/// * Errors: [`ServeError`]. After an error, no part of the node runs.
+/// * Errors: [`ServeError`]. If startup fails, no part of the node is left running.
 pub async fn begin<W: World<Disk = FileDisk>>(
     settings: &ServeSettings,
     prepared: Prepared<W>,
 ) -> Result<Begun<W>, ServeError> {
     let Prepared { folder, cookie, world, disk } = prepared;
-    // A password from an earlier start is as good as new if that start has found no cluster.
+    // A previous run might have generated the admin password, but exited before the node became
+    // part of a cluster. The operator has never seen that password, so treat it as new and display
+    // it.
     let is_first = !service::has_cluster(&disk)?;
     let password = folder.admin_password(draw)?.map(|(text, is_new)| (text, is_new || is_first));
     let admin = admin(password.as_ref().map(|(password, _)| password));
@@ -264,13 +279,15 @@ pub async fn begin<W: World<Disk = FileDisk>>(
 }
 
 impl<W: World> Begun<W> {
-    /// Waits until the node is ready, or has left its cluster.
+    /// Waits until the node is ready to serve traffic. The wait also ends if the node is a witness,
+    /// or if it has left its cluster. Such nodes never serve traffic.
     pub async fn ready(self) -> Running<W> {
         let Self { handle, folder, password, founder } = self;
         let (mut told, mut pause) = (std::time::Instant::now(), TELL_EVERY);
         loop {
             let health = handle.call(Credentials::Anonymous, Operation::GetHealth).await;
-            // A witness, or a node that has left its cluster, keeps running and is never ready.
+            // Two kinds of node never become ready: witnesses, which only vote in Raft, and nodes
+            // that have left their cluster. Exit the loop for those nodes too.
             let is_done = |state| matches!(state, NodeState::Left | NodeState::Witness);
             let runs = |health: &Health| health.ready || is_done(health.state);
             if matches!(&health, Ok(Outcome::Health(health)) if runs(health)) {
@@ -280,13 +297,15 @@ impl<W: World> Begun<W> {
                 && let Ok(Outcome::Health(Health { reason, .. })) = health
             {
                 tracing::warn!(reason, "not ready yet");
-                // Double the pause, because the other nodes may be away for a long time.
+                // The node might wait a long time for its peers, so back off exponentially to avoid
+                // flooding the log.
                 (told, pause) = (std::time::Instant::now(), pause * 2);
             }
             tokio::time::sleep(READY_POLL).await;
         }
-        // A cluster has only one first admin user. If the cluster already has a first admin user,
-        // the generated password is useless.
+        // Each node generates admin credentials on its first boot, but only one node's credentials
+        // become the cluster's admin account. If the admin account came from another node, the
+        // password in this node's password file is useless. Delete the file in that case.
         let is_ours = handle.knows_user(founder).await;
         if !is_ours && password.as_ref().is_some_and(|(_, new)| *new) {
             folder.forget_password();
@@ -300,8 +319,9 @@ impl<W: World> Begun<W> {
     }
 }
 
-/// Derives the key for the handshake between nodes from the cookie. The derivation is slow on
-/// purpose, so that guessing the cookie is expensive. The name of the cluster is the salt.
+/// Uses the cluster cookie to derive the pre-shared key for handshakes between nodes. The key
+/// derivation is deliberately slow, so that brute-forcing the cookie is expensive. The salt is
+/// derived from the cluster name.
 pub(crate) fn cookie_key(cookie: &str, cluster_name: &str) -> CookieKey {
     let digest = Sha256::digest(cluster_name.as_bytes());
     let mut salt = [0; 16];
@@ -309,8 +329,8 @@ pub(crate) fn cookie_key(cookie: &str, cluster_name: &str) -> CookieKey {
     CookieKey::new(host::password::derive(cookie.as_bytes(), &salt))
 }
 
-/// Makes the first admin user, which is stored only when a cluster is founded. This function takes
-/// as long as a login, because it hashes the password.
+/// Creates the initial admin user, which is stored only if this node founds a cluster. This
+/// function is as slow as a login, because it hashes the password.
 fn admin(password: Option<&Zeroizing<String>>) -> User {
     let [salt, id, ..] = halves();
     let phc = password.map_or_else(String::new, |password| {

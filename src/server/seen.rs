@@ -1,9 +1,10 @@
-//! Remembers when the server last received data from each gateway, also after a restart.
+//! Remembers when the server last received data from each gateway, even across restarts.
 //!
-//! The node itself keeps the times of gateway data only in memory. The times are stored in a file
-//! of the data folder and not in the log, because no decision depends on them. The server writes
-//! this file every 20 s and before a stop. Without the file, the node cannot show when gateways
-//! sent data before its start.
+//! The node keeps each gateway's last-seen time only in memory. This module saves the last-seen
+//! times to a file in the data folder. The times are purely informational, so they do not go
+//! through the Raft log. The server saves the gateways' last-seen times every 20 s and before
+//! shutting down. The file lets a restarted node show when a gateway was last seen, even if that
+//! gateway is now offline.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -18,18 +19,18 @@ use node::api::{Credentials, Operation, Outcome};
 
 use crate::world::RealWorld;
 
-/// Name of the file with the times. Each line contains the EUI of a gateway and a time in
-/// microseconds since 1970.
+/// Name of the file that stores the gateways' last-seen times. Each line contains a gateway EUI and
+/// a timestamp in microseconds since the Unix epoch.
 const FILE: &str = "gateways.seen";
-/// Time between two updates of the file.
+/// Interval at which the gateways' last-seen times are saved to disk.
 const NOTE_EVERY: Duration = Duration::from_secs(20);
-/// Number of gateways that the node returns in one answer.
+/// Number of gateways to request from the node per page.
 const PAGE: u32 = 1_000;
-/// Maximum number of gateways for which the server remembers when it last heard them.
+/// Maximum number of gateways whose last-seen time the server remembers.
 const GATEWAYS_MAX: usize = 100_000;
 
-/// The time at which the server last received data from each gateway, in this run or in an earlier
-/// one.
+/// Maps each gateway to the time at which the server last received data from it. The map survives
+/// restarts.
 #[derive(Debug)]
 pub(crate) struct LastSeen {
     file: PathBuf,
@@ -37,7 +38,8 @@ pub(crate) struct LastSeen {
 }
 
 impl LastSeen {
-    /// Reads the file with the times from the data folder, if there is one.
+    /// Loads the gateways' last-seen times from the data folder. A missing file is treated as
+    /// empty.
     pub(crate) fn read(folder: &Path) -> Self {
         let file = folder.join(FILE);
         let text = std::fs::read_to_string(&file).unwrap_or_default();
@@ -53,7 +55,7 @@ impl LastSeen {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Updates the file with the times regularly while a node runs.
+    /// Periodically saves the gateways' last-seen times while a node is running.
     pub(crate) async fn keep(&self, node: &Handle<RealWorld>) {
         loop {
             tokio::time::sleep(NOTE_EVERY).await;
@@ -61,8 +63,8 @@ impl LastSeen {
         }
     }
 
-    /// Asks the node from which gateways it has received data since the last update, and updates
-    /// the file.
+    /// Asks the node when it last heard from each gateway, and saves the times to disk if any have
+    /// changed.
     pub(crate) async fn note(&self, node: &Handle<RealWorld>) {
         let mut offset = 0;
         let mut has_news = false;
@@ -89,8 +91,9 @@ impl LastSeen {
                     offset += 1;
                 }
             }
-            // The node lists the gateways by the time of their last data, with the latest first. If
-            // this page contains a time that is not new, the later pages contain no new times.
+            // The node sorts the gateways by last-seen time, most recent first. If any gateway on
+            // this page has an unchanged last-seen time, skip the remaining pages. Gateways that
+            // were seen since the previous check sort first, so later pages contain no updates.
             if offset - before < PAGE {
                 break;
             }
@@ -114,7 +117,8 @@ impl LastSeen {
         }
     }
 
-    /// Completes an answer about gateways with times from before the node's start.
+    /// Fills in missing last-seen times in a gateway API response, using the saved times. If the
+    /// response already has a last-seen time for a gateway, that time is left unchanged.
     pub(crate) fn complete(&self, mut outcome: Outcome) -> Outcome {
         let complete = |id: &str, seen: &mut Option<WallTime>, state: &mut GatewayState| {
             if seen.is_none()

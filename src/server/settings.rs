@@ -1,7 +1,8 @@
-//! The names, defaults and descriptions of all settings of `tern serve`. [`crate::config`] reads
-//! their values.
+//! The names, defaults and descriptions of all settings of `tern serve`. The [`crate::config`]
+//! module loads the values of these settings.
 
-/// All settings: the name of each, its default, and its description in `tern serve --help`.
+/// Every setting, as a tuple of its name, its default value, and the description shown by
+/// `tern serve --help`.
 pub const NAMES: [(&str, &str, &str); 77] = [
     ("data", "./tern-data", "data folder"),
     ("region", "", "region of the devices, EU868 or US915; required"),

@@ -1,8 +1,8 @@
-//! The client's side of TLS: decides which servers this program trusts, and explains a handshake
-//! that has failed. Nothing switches the check of a server off.
+//! Client-side TLS: decides which servers this program trusts, and explains why a handshake failed.
+//! There is no option to disable verification of the server's certificate.
 //!
-//! Sources: RFC 5280 §6 and RFC 9525, as rustls implements them; `src/lib.rs` of repository
-//! rustls/rustls-native-certs for the places of the system's authorities.
+//! Sources: RFC 5280 §6 and RFC 9525, as implemented by rustls. For the locations of the system's
+//! CA certificates, see `src/lib.rs` in the rustls/rustls-native-certs repository.
 
 use std::io;
 use std::sync::Arc;
@@ -22,12 +22,16 @@ use x509_cert::der::Decode as _;
 
 use crate::doors::{certificates, ciphers, private_key};
 
-/// Returns the settings for connections to TLS servers. Each call reads the files anew.
+/// Builds the client configuration for connecting to TLS servers. Each call rereads the certificate
+/// and key files.
 ///
-/// * `ca_file`: PEM file with the only authorities to trust, or with the server's own self-signed
-///   certificate. `None`: the system's authorities, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
-/// * `identity`: paths of the PEM files with a client certificate and with its key.
-/// * Errors: a text that names the file that cannot be used.
+/// * `ca_file`: a PEM file with CA certificates, or with the server's own self-signed certificate.
+///   The client trusts only the certificates in this file. If `ca_file` is `None`, the client
+///   trusts the system's CA certificates, or the certificates in `SSL_CERT_FILE` and
+///   `SSL_CERT_DIR`.
+/// * `identity`: the paths of two PEM files, one with the client certificate and one with its
+///   private key.
+/// * Errors: a message that names the unusable file.
 pub(crate) fn client_config(
     ca_file: Option<&str>,
     identity: Option<(&str, &str)>,
@@ -68,9 +72,10 @@ fn system_authorities() -> Result<Vec<CertificateDer<'static>>, String> {
     ))
 }
 
-/// The usual check of a server, which also accepts a certificate that is itself trusted.
-/// `openssl req -x509` marks a self-signed certificate as an authority, and rustls alone refuses an
-/// authority as a server.
+/// Verifies server certificates in the standard way, but also accepts a server certificate that is
+/// itself in the trust store. This exception is needed because `openssl req -x509` marks a
+/// self-signed certificate as a CA, and the default rustls verifier rejects CA certificates as
+/// server certificates.
 #[derive(Debug)]
 struct Verifier {
     chains: Arc<WebPkiServerVerifier>,
@@ -123,8 +128,8 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// Returns the first and the last second in which a certificate is valid; `None` if the bytes are
-/// no certificate.
+/// Returns the start and end of a certificate's validity period (inclusive), or `None` if the
+/// certificate cannot be parsed.
 pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<(UnixTime, UnixTime)> {
     let certificate = x509_cert::Certificate::from_der(certificate).ok()?;
     let validity = certificate.tbs_certificate().validity();
@@ -132,16 +137,17 @@ pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<(UnixTime, Un
     Some((unix(validity.not_before), unix(validity.not_after)))
 }
 
-/// Formats a time like `2026-11-20T12:00:00Z`.
+/// Formats a timestamp in the form `2026-11-20T12:00:00Z`.
 pub(crate) fn date(time: UnixTime) -> String {
     let micros = i64::try_from(time.as_secs()).unwrap_or(i64::MAX).saturating_mul(1_000_000);
     let text = WallTime::from_unix_micros(micros).to_string();
     format!("{}Z", text.get(..19).unwrap_or(&text))
 }
 
-/// Says why a connection to a TLS server has failed, and what to do about it. An error that does
-/// not come from TLS keeps its own text. With TLS 1.3, a server refuses a client certificate after
-/// the handshake, so the first read can give such an error, too.
+/// Explains why a connection to a TLS server failed, and how to fix the problem. For an error that
+/// is unrelated to TLS, the original error message is returned. In TLS 1.3, a client learns only
+/// after the handshake that its certificate was rejected, so the first read can also return a TLS
+/// error.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other errors of rustls share one advice")]
 pub(crate) fn explain(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
@@ -172,7 +178,7 @@ pub(crate) fn explain(error: &io::Error) -> String {
     format!("{advice} ({tls})")
 }
 
-/// Explains why the certificate of a server is refused.
+/// Explains why a server's certificate was rejected.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other errors of rustls share one advice")]
 fn distrust(why: &CertificateError) -> String {
     let unknown = "the server's certificate comes from no authority that is trusted here: name \
@@ -192,7 +198,8 @@ fn distrust(why: &CertificateError) -> String {
             date(*time)
         ),
         CertificateError::NotValidForNameContext { expected, presented } => {
-            // rustls writes each name like `DnsName("a.example")` or `IpAddress(10.0.0.5)`.
+            // rustls formats each name in the certificate like `DnsName("a.example")` or
+            // `IpAddress(10.0.0.5)`.
             let bare = |name: &String| {
                 let inner = name.split_once('(').map_or(name.as_str(), |(_, inner)| inner);
                 inner.trim_matches(['"', ')']).escape_debug().to_string()
@@ -207,9 +214,10 @@ fn distrust(why: &CertificateError) -> String {
                  the certificate, or make one with {expected} in its subjectAltName"
             )
         }
-        // A signature is bad if the trusted authority only has the same name as the true one.
+        // An untrusted issuer can have the same name as a trusted CA, in which case rustls reports
+        // `BadSignature`. Show the user the same message for `BadSignature` as for `UnknownIssuer`.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => unknown.to_owned(),
-        // rustls has no variant of its own for an unknown self-signed certificate.
+        // rustls has no dedicated error variant for an untrusted self-signed certificate.
         CertificateError::Other(other) if other.to_string().contains("CaUsedAsEndEntity") => {
             unknown.to_owned()
         }

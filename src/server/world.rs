@@ -1,5 +1,5 @@
-//! Implements [`World`] for a real computer, with tokio, real sockets, and the system's clocks and
-//! random numbers.
+//! Implements the [`World`] trait for production, using tokio, real sockets, and the operating
+//! system's clocks and random number generator.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,14 +20,14 @@ use crate::data::DataFolder;
 use crate::disk::FileDisk;
 use crate::doors::{Door, TcpConnection, TcpListenerBound};
 
-/// Size of the receive buffer of a socket for gateways, in bytes. The buffer is large enough for
-/// many datagrams that arrive at once.
+/// Receive buffer size of each UDP socket for gateways, in bytes. The buffer is large enough to
+/// absorb a burst of datagrams.
 pub(crate) const UDP_BUFFER_BYTES: usize = 4 * 1024 * 1024;
-/// Maximum number of TCP connections that can wait until the server accepts them.
+/// The TCP listen backlog: the maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 1024;
 
 /// The production environment of a node: real sockets, files and clocks. All clones of this value
-/// have the same monotonic clock.
+/// share the same monotonic clock.
 #[derive(Clone, Debug)]
 pub struct RealWorld {
     origin: Arc<std::time::Instant>,
@@ -38,8 +38,8 @@ pub struct RealWorld {
     cookies: Option<Arc<Cookies>>,
 }
 
-/// The reason why a node takes no part in its cluster yet. The text is empty if there is no reason.
-/// All clones share one text.
+/// A message that explains why a node is not yet participating in its cluster. The message is empty
+/// if there is nothing to report. All clones of this value share the same message.
 #[derive(Clone, Debug, Default)]
 pub struct Reason(Arc<Mutex<Waiting>>);
 
@@ -51,14 +51,16 @@ struct Waiting {
 }
 
 impl Reason {
-    /// Returns the reason as text.
+    /// Returns the message that explains why the node is waiting.
     pub fn text(&self) -> String {
         self.waiting().text.clone()
     }
 
-    /// Tells the waiting node to continue without its lost cluster.
+    /// Tells the node to stop waiting for the other members of its cluster, and to recover as a
+    /// single-node cluster.
     ///
-    /// * `end_sessions`: whether all devices must activate again.
+    /// * `end_sessions`: whether to end all device sessions, so that every device must activate
+    ///   again.
     pub fn recover(&self, end_sessions: bool) {
         self.waiting().recover = Some(end_sessions);
     }
@@ -68,32 +70,33 @@ impl Reason {
     }
 }
 
-/// The IP version of the connections between nodes (setting `node.proto_dist`).
+/// The IP version to use for connections between nodes (the `node.proto_dist` setting).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Family {
-    /// IPv4; the setting has the value `inet_tcp`.
+    /// IPv4, selected by the value `inet_tcp`.
     #[default]
     V4,
-    /// IPv6; the setting has the value `inet6_tcp`.
+    /// IPv6, selected by the value `inet6_tcp`.
     V6,
 }
 
 impl RealWorld {
-    /// Creates a world whose monotonic clock starts now.
+    /// Creates a `RealWorld` whose monotonic clock starts at zero now.
     ///
-    /// * `folder`: the data folder, where the node keeps its secret keys.
+    /// * `folder`: the data folder in which the node stores its secret keys.
     #[must_use]
     pub fn new(folder: DataFolder, family: Family) -> Self {
         Self { folder: Some(Arc::new(folder)), ..Self::without_folder_over(family) }
     }
 
-    /// Creates a world without a data folder, for callers that need only sockets and a clock.
+    /// Creates a `RealWorld` without a data folder, for callers that need only sockets and a clock.
     #[must_use]
     pub fn without_folder() -> Self {
         Self::without_folder_over(Family::V4)
     }
 
-    /// Creates a world without a data folder, which connects only to addresses of this IP version.
+    /// Creates a `RealWorld` without a data folder. Host names are resolved only to addresses of
+    /// the given IP version.
     #[must_use]
     pub fn without_folder_over(family: Family) -> Self {
         let origin = Arc::new(std::time::Instant::now());
@@ -101,25 +104,25 @@ impl RealWorld {
         Self { origin, folder: None, family, reason, doors, cookies: None }
     }
 
-    /// Sets the further listeners for MQTT clients.
+    /// Sets the additional MQTT listeners (TLS and WebSocket).
     #[must_use]
     pub fn with_doors(self, doors: &[Door]) -> Self {
         Self { doors: doors.into(), ..self }
     }
 
-    /// Lets the node take part in rotations of the cookie.
+    /// Enables the node to take part in rotating the cluster cookie.
     #[must_use]
     pub fn with_cookies(self, cookies: Cookies) -> Self {
         Self { cookies: Some(Arc::new(cookies)), ..self }
     }
 
-    /// Returns the reason why the node in this world takes no part in its cluster yet.
+    /// Returns the reason why the node is not yet participating in its cluster.
     pub fn reason(&self) -> Reason {
         self.reason.clone()
     }
 }
 
-/// Returns 32 random bytes from the system.
+/// Returns 32 random bytes from the operating system.
 pub fn draw() -> [u8; 32] {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("without the system's randomness nothing is safe");
@@ -155,7 +158,8 @@ impl World for RealWorld {
     async fn bind_datagrams(&self, address: SocketAddr) -> io::Result<UdpSocketBound> {
         let domain = socket2::Domain::for_address(address);
         let socket = socket2::Socket::new(domain, socket2::Type::DGRAM, None)?;
-        // The kernel has its own limit, so this call can fail or set a smaller buffer.
+        // The kernel limits the receive buffer size, so this call might fail or set a smaller size
+        // than requested.
         let _ = socket.set_recv_buffer_size(UDP_BUFFER_BYTES);
         socket.set_nonblocking(true)?;
         socket.bind(&address.into())?;

@@ -1,5 +1,5 @@
-//! Answers one call of the API: checks the caller's rights, and finds the objects that the call
-//! names.
+//! Handles one API request: checks the caller's permissions, and looks up the objects that the
+//! request refers to.
 
 use clock::WallTime;
 use lorawan::{DevEui, GatewayEui, ParseIdError};
@@ -20,17 +20,17 @@ use crate::effect::{ClusterAsk, Secret};
 
 /// Maximum number of items on one page of a list.
 pub(super) const PAGE_MAX: u32 = 1_000;
-/// Maximum length of a name in characters, for example of a tenant or a device.
+/// Maximum length of an object's name, such as a tenant name or device name, in characters.
 const NAME_MAX: usize = 200;
 
-/// Maximum length of a description in bytes, for example of a device.
+/// Maximum length of an object's description, in bytes.
 const DESCRIPTION_BYTES_MAX: usize = 4_096;
-/// Maximum number of tags of one object, and of variables of one device.
+/// Maximum number of tags per object, and maximum number of variables per device.
 const TAGS_MAX: usize = 64;
-/// Maximum length of all tags of one object together in bytes, with names and values.
+/// Maximum combined size of an object's tag names and values, in bytes.
 const TAGS_BYTES_MAX: usize = 8_192;
 
-/// A function that turns the hash of a password into commands for the log.
+/// A callback that takes a password hash and builds the commands to propose to the cluster.
 pub(super) type WithHash = Box<dyn FnOnce(PasswordHash) -> Vec<Command> + Send>;
 
 /// A login whose password is being checked.
@@ -40,57 +40,64 @@ pub(super) struct LoginCheck {
     pub(super) generation: u32,
 }
 
-/// What the API must do to answer a call.
+/// The action needed to complete an API request.
 pub(super) enum Answer {
-    /// Send this answer to the caller now.
+    /// Send this response to the caller immediately.
     Now(Outcome),
-    /// Let the host answer a question about a list, outside the node's main loop.
+    /// Let the I/O layer compute the response to a list query, outside the node's main loop.
     Look(Box<Question>),
-    /// Propose the commands to the log one after the other, then answer the call with `outcome`.
+    /// Propose the commands to the cluster one at a time, then respond with `outcome`.
     Propose { commands: Vec<Command>, outcome: Outcome },
-    /// Hash a password. From this hash, the function `then` makes the commands for the log.
+    /// Hash a password, then propose the Raft commands that depend on the hash. The `then` callback
+    /// builds the commands from the hash.
     Hash { password: Secret, then: WithHash, outcome: Outcome },
-    /// Check the password that a user has given for a login.
+    /// Verify the password of a login attempt.
     CheckPassword { password: Secret, phc: String, check: LoginCheck },
-    /// Log in a user who has given the right password.
+    /// Complete a login whose password has been verified.
     Welcome(LoginCheck),
-    /// Refuse a login as slowly as if the server had checked the password. This slow refusal is for
-    /// unknown users, inactive users, and wrong guesses of a generated password.
+    /// Reject a login, but take as long as a real password check, so that the response time reveals
+    /// nothing. This variant is used if the user is unknown or inactive. This variant also rejects
+    /// a wrong password for an account with a server-generated password. Server-generated passwords
+    /// are checked much faster than others. Without the delay, the unusually fast response would
+    /// reveal that the account exists.
     NoSuchUser { password: Secret },
-    /// End a login. The values are the hash and the expiry time of the login token.
+    /// Log out. The fields are the login token's hash and expiry time.
     Logout([u8; 32], WallTime),
-    /// Answer the caller with rows of the event log.
+    /// Respond with rows from the event log.
     Read { reader: Reader, wait: bool },
-    /// Answer the caller with lines of the live view.
+    /// Respond with recent entries from the activity feed that `tern watch` displays.
     Watch { watcher: Watcher, wait: bool },
-    /// Answer the caller with events about the members of the cluster.
+    /// Send the cluster's membership events to the caller.
     WatchMembers { after: Option<u64>, wait: bool },
-    /// Stop serving gateways, because an operator has asked for it.
+    /// Stop serving gateways, at an operator's request.
     Drain,
-    /// Let a drained node serve again.
+    /// Put a drained node back into service.
     EndDrain,
-    /// Let the host carry out an operation on the cluster and answer the call.
+    /// Pass a cluster operation to the I/O layer. The I/O layer carries out the operation and
+    /// responds to the caller.
     Host(ClusterAsk),
-    /// Let the MQTT broker answer the call.
+    /// Pass the request to the MQTT broker, which responds to the caller. An example is a request
+    /// to list the MQTT clients.
     Broker(Query),
-    /// Add a line to the live view.
+    /// Add an entry to the live view, the activity feed that `tern watch` displays.
     Line(WatchLine),
 }
 
 impl Answer {
-    /// Proposes one command to the log, then answers the call with `{}`.
+    /// Proposes one command to the cluster, then responds with an empty JSON object.
     pub(super) fn one(command: Command) -> Result<Self, ApiError> {
         Self::done(vec![command], Outcome::Empty(Empty {}))
     }
 
-    /// Proposes commands to the log, then answers the call with `outcome`.
+    /// Proposes commands to the cluster. If they all succeed, the API client receives `outcome` as
+    /// the response.
     #[expect(clippy::unnecessary_wraps, reason = "ends every operation, which may fail")]
     pub(super) fn done(commands: Vec<Command>, outcome: Outcome) -> Result<Self, ApiError> {
         Ok(Self::Propose { commands, outcome })
     }
 }
 
-/// The data that the API needs to answer one call.
+/// The context needed to handle one API request.
 pub(super) struct Desk<'a> {
     pub(super) view: &'a View<'a>,
     pub(super) who: &'a Principal,
@@ -99,7 +106,7 @@ pub(super) struct Desk<'a> {
 }
 
 impl<'a> Desk<'a> {
-    /// Answers an API request of a caller with valid credentials.
+    /// Handles an API request from an authenticated caller.
     #[expect(clippy::wildcard_enum_match_arm, reason = "what is left is answered elsewhere")]
     pub(super) fn answer(&mut self, operation: Operation) -> Result<Answer, ApiError> {
         use Operation as O;
@@ -174,7 +181,7 @@ impl<'a> Desk<'a> {
         }
     }
 
-    /// Returns the caller's rights in a tenant.
+    /// Returns the caller's permissions in a tenant.
     pub(super) fn rights(&self, tenant: Id) -> Rights {
         self.who.rights(self.view.state, tenant)
     }
@@ -241,9 +248,9 @@ impl<'a> Desk<'a> {
         only("application", text, named.filter(visible))
     }
 
-    /// Finds a device profile by its id or name, if the caller can see it. A profile of `tenant` is
-    /// preferred to other profiles with the same name. If `tenant` has no profile with this name,
-    /// exactly one visible profile must have it.
+    /// Finds a device profile by its id or name, if the caller can see it. If several profiles have
+    /// the name, the profile that belongs to `tenant` is preferred. Otherwise the search covers
+    /// every profile that the caller can see, and exactly one profile must have the name.
     pub(super) fn profile(
         &self,
         text: &str,
@@ -279,7 +286,8 @@ impl<'a> Desk<'a> {
         only("device", text, named).map(|one| (one, rights(one)))
     }
 
-    /// Finds a device by its DevEUI or name, if the caller can change the device.
+    /// Finds a device by its DevEUI or name, and checks that the caller has permission to modify
+    /// it.
     pub(super) fn device_to_change(&self, text: &str) -> Result<&'a Device, ApiError> {
         let (device, rights) = self.device(text)?;
         if rights.devices { Ok(device) } else { Err(denied("a device administrator")) }
@@ -329,7 +337,7 @@ pub(super) fn denied(role: &str) -> ApiError {
     ApiError::PermissionDenied(format!("this needs {role} (and no read-only key)"))
 }
 
-/// Parses an EUI. An empty text is an error.
+/// Parses an EUI. An empty string is an error.
 pub(super) fn parse_eui<T>(field: &str, text: &str) -> Result<T, ApiError>
 where
     T: core::str::FromStr<Err = ParseIdError>,
@@ -351,8 +359,9 @@ pub(super) fn checked_name(field: &str, name: &str) -> Result<String, ApiError> 
     Ok(name.to_owned())
 }
 
-/// Checks the length of a description and of tags. Descriptions and tags are limited in length,
-/// because the log stores them and every event of a device contains the device's tags.
+/// Checks that an object's description and tags are within their size limits. These lengths are
+/// limited because the values are stored in the Raft log, and a device's tags are copied into each
+/// of its events.
 pub(super) fn check_text(description: &str, tags: &[(&str, &Tags)]) -> Result<(), ApiError> {
     if description.len() > DESCRIPTION_BYTES_MAX {
         let why = format!("at most {DESCRIPTION_BYTES_MAX} bytes");
@@ -368,7 +377,7 @@ pub(super) fn check_text(description: &str, tags: &[(&str, &Tags)]) -> Result<()
     Ok(())
 }
 
-/// Returns the total number of items and the items of one page.
+/// Paginates a list. Returns the length of the whole list, together with the requested page.
 pub(super) fn page<T>(limit: u32, offset: u32, all: impl Iterator<Item = T>) -> (u32, Vec<T>) {
     let (offset, limit) = (u64::from(offset), u64::from(limit.min(PAGE_MAX)));
     let mut seen = 0u64;
@@ -382,13 +391,14 @@ pub(super) fn page<T>(limit: u32, offset: u32, all: impl Iterator<Item = T>) -> 
     (u32::try_from(seen).unwrap_or(u32::MAX), items)
 }
 
-/// Returns whether one of the texts contains `search`. Upper and lower case are equal.
+/// Returns whether any of the strings in `texts` contains `search`. The comparison is
+/// case-insensitive.
 pub(super) fn holds(search: &str, texts: &[&str]) -> bool {
     let search = search.trim().to_lowercase();
     search.is_empty() || texts.iter().any(|text| text.to_lowercase().contains(&search))
 }
 
-/// Returns a random secret as text: `prefix` and 43 characters of base64url.
+/// Encodes a random secret as 43 base64url characters, and prepends `prefix`.
 pub(super) fn text_of_secret(prefix: &str, secret: [u8; 32]) -> String {
     use base64::Engine as _;
     let text = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(secret);
@@ -396,8 +406,7 @@ pub(super) fn text_of_secret(prefix: &str, secret: [u8; 32]) -> String {
 }
 
 /// Returns a random password that people can copy easily. The password has 24 letters and digits,
-/// and more than 128 bits of entropy. The password contains no characters that are easily confused,
-/// like 0 and O.
+/// and more than 128 bits of entropy. The password avoids look-alike characters such as 0 and O.
 pub(super) fn text_of_password(drawn: [u8; 24]) -> String {
     const LETTERS: &[u8; 55] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRTUVWXYZ2346789";
     drawn.iter().map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()])).collect()

@@ -14,7 +14,8 @@ pub(super) fn dev_addr_from(net_id: NetId, drawn: [u8; 4]) -> DevAddr {
     let id = u32::from_be_bytes([0, high, middle, low]);
     let kind = high >> 5;
     let (prefix_bits, nwk_bits) = TYPES[usize::from(kind)];
-    // For a NetID of type n, the prefix of the address has n bits that are 1, and then a 0.
+    // The NetID type is the number of leading 1 bits in the DevAddr prefix, and a 0 bit ends the
+    // prefix. For example, with a NetID of type 3, every DevAddr starts with the bits `1110`.
     let prefix = ((1u32 << prefix_bits) - 2) << (32 - prefix_bits);
     let nwk_id = id & ((1 << nwk_bits) - 1);
     let addr_bits = 32 - prefix_bits - nwk_bits;

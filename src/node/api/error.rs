@@ -1,8 +1,8 @@
 //! The errors of the API, with the gRPC codes and HTTP statuses of ChirpStack's REST API.
 //!
 //! Sources: google.rpc.Code for the gRPC codes, and grpc-gateway for the HTTP statuses. `Conflict`
-//! has the gRPC code ABORTED, because ABORTED maps to the HTTP status 409. `UnknownOutcome` has the
-//! gRPC code UNKNOWN, but the HTTP status 503.
+//! needs the HTTP status 409, so it uses the gRPC code ABORTED, which maps to 409. `UnknownOutcome`
+//! has the gRPC code UNKNOWN, but the HTTP status 503.
 
 /// The reason why a call of the API has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -10,7 +10,7 @@ pub enum ApiError {
     /// The call contains a value that the API cannot use.
     #[error("{field}: {why}")]
     InvalidArgument {
-        /// Name of the wrong field in the JSON of the call.
+        /// Name of the JSON field that contains the invalid value.
         field: String,
         /// Explains what is wrong with the value, and which values are allowed.
         why: String,
@@ -27,21 +27,21 @@ pub enum ApiError {
     /// An object with this identifier or name exists already.
     #[error("{0}")]
     AlreadyExists(String),
-    /// The state of an object does not allow the change. For example, a queued downlink cannot be
-    /// deleted after the server has begun to send it.
+    /// The requested change conflicts with the current state of the resource. For example, a queued
+    /// downlink cannot be deleted after the server has begun to send it.
     #[error("{0}")]
     Conflict(String),
     /// The call would exceed a limit, for example the maximum number of devices of a tenant.
     #[error("{0}")]
     ResourceExhausted(String),
-    /// The call needs a part of ChirpStack's API that this server does not have yet.
+    /// The request uses a ChirpStack API feature that Tern does not implement yet.
     #[error("{0}")]
     Unimplemented(String),
     /// The node cannot answer the call now.
     #[error(transparent)]
     Unavailable(Unavailable),
-    /// The node does not know whether the change is in the log. A repeated call can therefore make
-    /// the change twice.
+    /// The node does not know whether the cluster has committed the change. Retrying the request
+    /// might apply the change twice.
     #[error("the outcome is not known: look before you try again")]
     UnknownOutcome,
 }
@@ -66,13 +66,14 @@ pub enum Unavailable {
          names, or that discovery finds: `tern discovery status` shows who does not answer"
     )]
     Forming,
-    /// The node has a copied or outdated data folder, and takes no part in its cluster yet.
+    /// The node has detected that its data folder is a copy or is out of date. The node stays out
+    /// of the cluster until it can safely rejoin.
     #[error(
         "this node runs on a copy or an older state of its data folder and does not take part in \
          its cluster yet: its log and /health/ready say what it waits for"
     )]
     Copied,
-    /// The node lacks rows of the event log that other nodes have.
+    /// This node's copy of the event log is incomplete. Other nodes have the missing rows.
     #[error("this node is catching up and does not have these events yet: try again, or wait")]
     CatchingUp,
     /// The node is stopping.
@@ -116,7 +117,8 @@ impl ApiError {
         }
     }
 
-    /// Returns the name of this error in metrics and in the live view.
+    /// Returns a short label for this error. The label appears in metrics and in the output of
+    /// `tern watch`.
     pub const fn reason(&self) -> &'static str {
         match self {
             Self::InvalidArgument { .. } => "invalid_argument",

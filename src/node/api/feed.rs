@@ -1,6 +1,10 @@
-//! Answers the readers of the event log and of the live view. A reader is a call of the API, which
-//! can wait for the next event. The reader gets one answer with the first event that matches, and
-//! must then make a new call. A slow reader therefore delays neither the node nor other readers.
+//! Serves API requests that read the event log or the live view (the activity feed that
+//! `tern watch` displays). The `Reader` struct holds the state of one request to read the event
+//! log. The `Watcher` struct holds the state of one `tern watch` request. A client can long-poll,
+//! which means that its request stays pending until the next event. The node responds to a long
+//! poll as soon as one matching event occurs. To receive further events, the client must send a new
+//! request. Because clients pull events in this way, a slow client delays neither the node nor
+//! other clients.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,20 +20,22 @@ use crate::effect::Effect;
 use crate::input::{CallId, Token};
 use crate::lacking::Lacking;
 
-/// Maximum number of lines that the node remembers for the live view.
+/// Maximum number of entries that the node buffers for `tern watch`.
 const RING_LINES: usize = 1_000;
-/// Maximum number of lines on a page of the live view.
+/// Maximum number of entries in one response to `tern watch`.
 const LINES_MAX: usize = 500;
-/// Maximum number of readers that wait at the same time. Above this limit, the reader that has
-/// waited longest gets an empty page.
+/// Maximum number of long-polling requests that can be pending at the same time. When a new long
+/// poll would exceed this limit, the node completes the oldest pending request with an empty
+/// response.
 const WAITING_MAX: usize = 1_024;
 
-/// The tenants whose events a reader can see.
+/// The tenants whose events an API caller is allowed to see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Sight {
-    /// The reader can see the events of all tenants, and live view lines without a tenant.
+    /// The caller can see the events of all tenants. This level of access also lets `tern watch`
+    /// show devices and gateways that belong to no tenant.
     All,
-    /// The reader can see only the events of the given tenants.
+    /// The caller can see only the events of the given tenants.
     Tenants(BTreeSet<Id>),
 }
 
@@ -42,7 +48,7 @@ impl Sight {
     }
 }
 
-/// One reader of the event log.
+/// An API request that reads the event log.
 #[derive(Debug)]
 pub(super) struct Reader {
     pub(super) call: CallId,
@@ -54,8 +60,8 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Creates a reader that begins at the sequence number `from`. The API sets the field `call`
-    /// later.
+    /// Creates a request to read the event log, starting at the sequence number `from`. The
+    /// request's `CallId` is initially a placeholder, and must be set before the request is served.
     pub(super) fn new(
         from: u64,
         limit: u32,
@@ -79,7 +85,7 @@ impl Reader {
     }
 }
 
-/// One reader of the live view.
+/// An API request that reads the live view (the activity feed shown by `tern watch`).
 #[derive(Debug)]
 pub(super) struct Watcher {
     pub(super) after: Option<u64>,
@@ -99,8 +105,8 @@ impl Watcher {
         let device = line.dev_eui.and_then(|dev_eui| state.device(dev_eui));
         let by_device = device.and_then(|device| state.tenant_of(device.application_id));
         let gateway = line.gateway_id.and_then(|id| state.gateway(id));
-        // The line belongs to the tenant of the device, even if a gateway of another tenant
-        // received the frame.
+        // A device's activity is visible to the tenant that owns the device, and not to a tenant
+        // that only owns the receiving gateway.
         let tenant = match line.dev_eui {
             Some(_) => by_device,
             None => gateway.map(|gateway| gateway.tenant_id),
@@ -109,15 +115,17 @@ impl Watcher {
     }
 }
 
-/// All readers, and the latest lines of the live view.
+/// Tracks the API clients that are waiting for events or for `tern watch` output. This struct also
+/// buffers recent activity for `tern watch` to display.
 #[derive(Debug, Default)]
 pub(super) struct Feeds {
-    /// API calls that wait until the host has read a part of the event log. The flag says whether
-    /// the call waits for the next event if no stored event matches.
+    /// API requests that are waiting for the I/O layer to read part of the event log from disk. The
+    /// `bool` is true for a long poll, which waits for a new event if the read finds nothing to
+    /// return.
     readings: BTreeMap<Token, (CallId, bool)>,
     waiting: VecDeque<Reader>,
-    /// Rows of the event log that are not on this node's disk yet. A reader in `starved` waits for
-    /// a row that is missing on this node.
+    /// The event log rows that are not yet on this node's disk. If an API request needs event log
+    /// rows that this node has not fetched yet, the request waits in the queue below.
     lacking: Lacking,
     starved: VecDeque<Reader>,
     ring: VecDeque<WatchItem>,
@@ -126,8 +134,8 @@ pub(super) struct Feeds {
 }
 
 impl Feeds {
-    /// Reads the event log for a reader. If the event log has no new row for the reader, the reader
-    /// waits or gets an empty page.
+    /// Starts reading the event log for an API request. If there are no new rows, the request
+    /// either stays pending or is completed with an empty page.
     pub(super) fn read(
         &mut self,
         view: &View<'_>,
@@ -166,27 +174,33 @@ impl Feeds {
 
     /// Updates the list of event log rows that this node lacks.
     ///
-    /// * Returns the readers that waited for missing rows and must now read the event log again.
+    /// * Returns all requests that were waiting for this node to fetch missing rows. The caller
+    ///   must retry these requests. If the node still lacks the event log rows that a retried
+    ///   request needs, the request waits again.
     pub(super) fn set_lacking(&mut self, lacking: Lacking) -> VecDeque<Reader> {
         self.lacking = lacking;
         core::mem::take(&mut self.starved)
     }
 
-    /// Removes and returns all readers that wait for the next row. After a snapshot, the event log
-    /// might already contain the next row.
+    /// Removes and returns all requests that are waiting for a new event. Retry the waiting
+    /// requests after installing a Raft snapshot, because the snapshot might have added new events
+    /// to the event log.
     pub(super) fn take_waiting(&mut self) -> VecDeque<Reader> {
         core::mem::take(&mut self.waiting)
     }
 
-    /// Removes a finished read of the event log. Returns whether the reader wants to wait for a
-    /// later event; `None` if the reader has disconnected.
+    /// Removes a request from the table of pending event log reads, after its disk read has
+    /// completed. Returns `Some(true)` for a long poll and `Some(false)` for an ordinary request.
+    /// Returns `None` if the client has disconnected.
     pub(super) fn take_reading(&mut self, token: Token) -> Option<bool> {
         self.readings.remove(&token).map(|(_, wait)| wait)
     }
 
-    /// Answers a reader from the part of the event log that the host has read.
+    /// Responds to an event log request, using the rows that the I/O layer has read from disk.
     ///
-    /// * Returns the reader if the host must read more of the event log to find a matching event.
+    /// * If more rows must be read from disk, the method hands the request back as `Some(reader)`
+    ///   instead of responding. For example, another read is needed if no row has matched the
+    ///   request's filters yet.
     pub(super) fn scanned(
         &mut self,
         view: &View<'_>,
@@ -194,8 +208,8 @@ impl Feeds {
         effects: &mut VecDeque<Effect>,
     ) -> Option<Reader> {
         let Scan { mut reader, events, progress, began, lacking, .. } = scan;
-        // While the host was reading, the list of event rows that are missing on this node has
-        // changed. The host must read this part again, because the result may be incomplete.
+        // This node tracks which event log rows it lacks, and that list changed during the disk
+        // read. The read might have skipped events, so start it again from the beginning.
         if lacking != self.lacking {
             reader.from = began;
             return Some(reader);
@@ -203,8 +217,8 @@ impl Feeds {
         if events.is_empty() && progress != Progress::End {
             return Some(reader);
         }
-        // The host has found none of the expected event rows, because they are deleted or not
-        // written yet.
+        // The disk read found no events. Either the requested events have already been deleted, or
+        // they do not exist yet.
         if events.is_empty() {
             reader.from = reader.from.max(view.state.first_event());
         }
@@ -212,7 +226,7 @@ impl Feeds {
         None
     }
 
-    /// Answers the waiting readers whose filters match this new row.
+    /// Sends a new event to every long-polling client whose filters match it.
     pub(super) fn row(&mut self, row: &EventRow, effects: &mut VecDeque<Effect>) {
         let mut shown = None;
         for mut reader in core::mem::take(&mut self.waiting) {
@@ -226,8 +240,9 @@ impl Feeds {
         }
     }
 
-    /// Answers a reader of the live view with the remembered lines that match. If no line matches,
-    /// the reader can wait for a new one.
+    /// Serves a request from `tern watch`. The response contains the buffered entries that match
+    /// the request's filters. If no entry matches, the request can stay pending until a matching
+    /// entry arrives.
     pub(super) fn watch(
         &mut self,
         view: &View<'_>,
@@ -255,7 +270,8 @@ impl Feeds {
         effects.push_back(page(call, lines, next, missed));
     }
 
-    /// Adds a line to the live view, and answers the waiting readers whose filters match the line.
+    /// Adds an entry to the activity feed behind `tern watch`. Each long-polling client receives
+    /// the new entry immediately if the entry matches that client's filters.
     pub(super) fn line(
         &mut self,
         view: &View<'_>,
@@ -277,7 +293,7 @@ impl Feeds {
         self.ring.push_back(item);
     }
 
-    /// Forgets a reader whose caller has disconnected.
+    /// Discards a pending request whose client has disconnected.
     pub(super) fn forget(&mut self, call: CallId) {
         self.waiting.retain(|reader| reader.call != call);
         self.starved.retain(|reader| reader.call != call);
@@ -291,7 +307,7 @@ fn page(call: CallId, lines: Vec<WatchItem>, next: u64, missed: u64) -> Effect {
     Effect::Reply { call, result: Ok(Outcome::Watch(page)) }
 }
 
-/// Converts a row of the event log to the form that the API shows.
+/// Converts an event log row to its API representation.
 pub(super) fn item(row: &EventRow) -> EventItem {
     EventItem {
         sequence: row.sequence,

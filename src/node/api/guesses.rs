@@ -1,13 +1,14 @@
-//! Limits the number of failed logins, and how many passwords are checked at the same time.
+//! Rate-limits failed logins, and limits the number of concurrent password checks.
 //!
-//! Failed logins are counted for each pair of address and user name. If failed logins were counted
-//! by user name alone, anyone could lock out the administrator. The node also counts all failed
-//! logins from one address together. An address has a higher limit than a single user name, because
-//! all users behind a proxy share an address. Logins over the local socket are not limited.
+//! Failed logins are counted per combination of client address and user name. If failed logins were
+//! counted only per user name, anyone could lock out the administrator. The node also counts the
+//! total failed logins from each address. The per-address limit is higher than the per-user limit,
+//! because all users behind a proxy share one address. Logins over the local socket are not
+//! limited.
 //!
 //! Checking one password needs 19 MiB of memory and tens of milliseconds, so the node checks only a
-//! few passwords at the same time. Further passwords wait in a queue, in which each address has
-//! only a few places.
+//! few passwords at the same time. When the node is at its concurrency limit, new password checks
+//! wait in a queue. Each client address is limited to a few running or queued password checks.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv6Addr};
@@ -20,30 +21,31 @@ use crate::effect::Effect;
 use crate::input::Token;
 
 /// Maximum number of failed logins from one address with one user name within [`WINDOW`]. After the
-/// last allowed failure, the next login has to wait until [`WINDOW`] is over.
+/// limit is reached, further logins are rejected until the [`WINDOW`] has elapsed.
 const FAILURES_MAX: u32 = 5;
 /// Maximum number of failed logins from one address within [`WINDOW`], for all user names together.
 const ADDRESS_FAILURES_MAX: u32 = 60;
-/// How long the node counts failed logins before the count starts again from 0. The counting period
-/// begins with the first failed login.
+/// Length of the period over which failed logins are counted. The count is reset when the period
+/// ends. The counting period begins with the first failed login.
 const WINDOW: Duration = Duration::from_secs(60);
-/// Maximum number of pairs of address and user name for which failed logins are counted.
+/// Maximum number of (address, user name) pairs for which failed logins are tracked.
 const REMEMBERED_MAX: usize = 4_096;
-/// Maximum number of bytes of a user name that the node stores in order to count failed logins. The
-/// node cuts longer user names, so two of them can share a count.
+/// Maximum length in bytes of a user name in the table of failed logins. A name that exceeds this
+/// limit is truncated. If two user names are identical after truncation, their failed logins are
+/// counted together.
 const NAME_BYTES: usize = 64;
 /// Maximum number of passwords that are checked at the same time.
 const CHECKS_MAX: usize = 8;
-/// Maximum number of passwords from one address that are being checked or wait for their check.
+/// Maximum number of running or queued password checks per client address.
 const EACH_MAX: usize = 4;
-/// Limit on the number of passwords from all addresses together that wait for their check.
+/// Maximum number of queued password checks across all client addresses.
 const WAITING_MAX: usize = 256;
 
 /// The network address of a caller that tries to log in; `None` for the local socket of the node.
 pub(super) type Source = Option<IpAddr>;
 
-/// Returns the caller's address for the count of failed logins. An IPv6 host can use any address of
-/// its /64 network, so the whole network counts as one address.
+/// Returns the caller's IP address, as used for rate-limiting logins. An IPv6 host can use any
+/// address in its /64 network, so the whole /64 is treated as one address.
 pub(super) fn source_of(credentials: &Credentials) -> Source {
     let address = match credentials {
         Credentials::Local => return None,
@@ -58,7 +60,7 @@ pub(super) fn source_of(credentials: &Credentials) -> Source {
     })
 }
 
-/// An attempt to log in: the address of the caller and the user name.
+/// Identifies a login attempt by the client's address and the user name that was entered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Attempt {
     pub(super) from: Source,
@@ -72,11 +74,12 @@ impl Attempt {
     }
 }
 
-/// An address and a user name. If the user name is empty, the entry counts all failed logins from
-/// the address.
+/// The key under which failed logins are counted: a client address and a user name. An entry with
+/// an empty user name counts all failed logins from the client address, whichever user they were
+/// for.
 type Place = (IpAddr, Box<[u8]>);
 
-/// Recent failed logins, running password checks and queued password checks.
+/// Tracks recent failed logins, and the password checks that are in progress or queued.
 #[derive(Debug, Default)]
 pub(super) struct Guesses {
     failures: BTreeMap<Place, (u32, Instant)>,
@@ -85,7 +88,8 @@ pub(super) struct Guesses {
 }
 
 impl Guesses {
-    /// Returns the remaining delay of a login after too many failures; `None` if there is no delay.
+    /// Returns how long a client must wait before it can try to log in again, or `None` if the
+    /// client is not locked out.
     pub(super) fn must_wait(&self, attempt: &Attempt, now: Instant) -> Option<Duration> {
         let address = attempt.from?;
         let wait = |name: Box<[u8]>, most: u32| {
@@ -112,11 +116,13 @@ impl Guesses {
         }
     }
 
-    /// Begins to check or hash a password, or puts the password into the queue.
+    /// Starts or queues a job that verifies or hashes a password.
     ///
-    /// * Returns `work` if the host can begin now. If the host is busy, a later call of
-    ///   [`Self::checked`] returns `work`.
-    /// * Errors: too many passwords already wait for their check.
+    /// * `work`: the instruction for the I/O layer to hash or verify the password. If the node is
+    ///   below its limit of concurrent password checks, this method returns `Some(work)`, to be run
+    ///   immediately. At the limit, the method queues the job and returns `None`. When a running
+    ///   job finishes, [`Self::checked`] dequeues the next job.
+    /// * Errors: too many password checks are already pending.
     pub(super) fn check(
         &mut self,
         token: Token,
@@ -140,9 +146,9 @@ impl Guesses {
         Ok(None)
     }
 
-    /// Records that the host has checked or hashed a password.
+    /// Records that the I/O layer has finished verifying or hashing a password.
     ///
-    /// * Returns the work for the next waiting password, if there is one.
+    /// * Dequeues and returns the next job that is waiting to hash or verify a password, if any.
     pub(super) fn checked(&mut self, token: Token) -> Option<Effect> {
         self.checks.remove(&token)?;
         self.waiting.pop_front().map(|(_, work)| work)
@@ -207,8 +213,9 @@ mod tests {
         let all: Vec<_> = (0..20).map(|_| check(&mut guesses, guesser)).collect();
         assert_eq!(all.iter().filter(|one| one.is_ok()).count(), EACH_MAX);
         assert!(check(&mut guesses, place("10.0.0.5")).unwrap().1, "it is checked at once");
-        // Let ten logins from other addresses wait. A login from another computer would go to the
-        // end of the queue, but a login from the local socket goes to the front.
+        // Start ten more logins from other addresses, so that some password checks have to queue. A
+        // login over the local socket must go to the front of the password check queue, ahead of
+        // all remote logins.
         for number in 0..10 {
             check(&mut guesses, place(&format!("10.0.1.{number}"))).unwrap();
         }

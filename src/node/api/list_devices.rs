@@ -1,6 +1,6 @@
-//! Answers calls that list devices. There can be hundreds of thousands of devices, so only the
-//! wanted page and the pages before it are sorted. The full entry of a device is read only if the
-//! list is filtered by device profile or by tags.
+//! Answers calls that list devices. There can be hundreds of thousands of devices, so sorting all
+//! of them would be slow. Devices that come after the requested page are left unsorted. Filtering
+//! by device profile or tags needs an extra lookup per device, which the other filters avoid.
 
 use std::collections::BTreeSet;
 
@@ -15,9 +15,9 @@ use super::ops_device::status_to_wire;
 use super::search::{Search, has_tags};
 use super::wire::{self, List, ListQuery, Tags};
 
-/// The filters of a list of devices.
+/// The criteria that a device must meet to be included in the response.
 struct Wanted<'q> {
-    /// The applications whose devices are in the list; `None` for all applications.
+    /// Only devices in these applications are listed. `None` means all applications.
     applications: Option<BTreeSet<Id>>,
     profile: Option<Id>,
     tags: &'q Tags,
@@ -28,8 +28,9 @@ struct Wanted<'q> {
 type Named<'a> = (&'a str, DevEui, Id);
 
 impl Wanted<'_> {
-    /// Returns the number of matching devices; `None` if the server would have to check each
-    /// device.
+    /// Returns the number of devices that match the query. This method uses the device counts that
+    /// the state maintains, and does not scan the devices. Returns `None` if the query filters by
+    /// search term, profile or tags, because such a query requires a scan.
     fn count(&self, state: &State) -> Option<u32> {
         if !self.search.is_empty() || self.looks_inside() {
             return None;
@@ -51,13 +52,13 @@ impl Wanted<'_> {
                 }))
     }
 
-    /// Returns whether the list is filtered by device profile or by tags. Filters by device profile
-    /// or by tags need the full entry of each device.
+    /// Returns true if the query filters by device profile, by tags, or by both. To check a
+    /// device's profile or tags, the server has to look up the full `Device` record.
     fn looks_inside(&self) -> bool {
         self.profile.is_some() || !self.tags.is_empty()
     }
 
-    /// Makes one page of the list from devices that are already sorted.
+    /// Returns the requested page of matching devices. The devices in `all` must already be sorted.
     fn page<'a>(
         &self,
         state: &State,
@@ -82,8 +83,8 @@ impl Wanted<'_> {
         (count, all.skip(offset).take(limit).collect())
     }
 
-    /// Makes one page of the list from all matching devices, sorted by `key`. Devices with equal
-    /// sort keys are ordered by DevEUI.
+    /// Sorts the matching devices by `key`, and returns the requested page. Devices with equal sort
+    /// keys are ordered by DevEUI.
     fn ranked<'a, K: Ord>(
         &self,
         state: &'a State,

@@ -1,12 +1,15 @@
 //! Creates and checks login tokens.
 //!
-//! A login token contains the user, the generation number of the user, and the time at which the
-//! login ends. The token is signed with a key that all members of the cluster have. Every node
-//! therefore accepts the token, even after a restart, although no node stores it.
+//! A login token contains the user's ID and an expiry time. The token also contains the user's
+//! `generation`, a counter that is incremented to revoke all of that user's tokens. The token is
+//! signed with a key that all members of the cluster have. Nodes do not need to store tokens: any
+//! node can verify a token's signature, even after a restart.
 //!
-//! A new password ends all logins of a user on all nodes. Deactivating the user also ends all
-//! logins. A logout ends a login on one node only, and only until this node restarts. Each node
-//! keeps its list of logouts only in memory. To end a login on all nodes, set a new password.
+//! Changing a password revokes all of that user's login tokens on all nodes. Deactivating a user
+//! also revokes all of that user's tokens. A logout affects only the node that handled it. A node
+//! keeps its list of logged-out tokens only in memory. After a restart, a node therefore forgets
+//! all logouts and accepts the affected tokens again. To log a user out on every node, change that
+//! user's password.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +22,16 @@ use crate::vault::Vault;
 
 /// How long a login is valid.
 pub(super) const LOGIN_LASTS: Duration = Duration::from_secs(24 * 3600);
-/// Maximum number of logouts that the node remembers. Above this limit, the node forgets the logout
-/// whose token expires first.
+/// Maximum number of logged-out tokens in a node's revocation list. When the revocation list is
+/// full, the node evicts the token that expires first.
 const LOGOUTS_MAX: usize = 10_000;
 
-/// The text with which every login token begins.
+/// The prefix of every login token.
 const PREFIX: &str = "tl_";
 /// Version number of the token format.
 const VERSION: u8 = 1;
-/// Length of a login token without its HMAC in bytes: version, user, generation number, end of the
-/// login, random part.
+/// Length in bytes of a login token, excluding the HMAC. A token consists of a version, a user ID,
+/// a revocation counter (`generation`), an expiry time and a random nonce, followed by the HMAC.
 const BODY: usize = 1 + 16 + 4 + 8 + 8;
 /// Length in bytes of the HMAC at the end of a login token.
 const SEAL: usize = 32;
@@ -38,17 +41,18 @@ const SEAL: usize = 32;
 pub(super) struct Login {
     /// The user who has logged in.
     pub(super) user: Id,
-    /// The generation number of the user at the time of the login. A new password raises the user's
-    /// generation number and thus ends the login.
+    /// The user's token revocation counter at the time of the login. Changing the password
+    /// increments the revocation counter, so all tokens issued before the change become invalid.
     pub(super) generation: u32,
-    /// Time at which the login ends.
+    /// Time at which the login expires.
     pub(super) ends: WallTime,
 }
 
 impl Login {
-    /// Makes the text of the login token.
+    /// Serializes this struct and signs the bytes, producing a login token string.
     ///
-    /// * `drawn`: random bytes, so that two logins at the same time have different tokens.
+    /// * `drawn`: A random nonce. The nonce makes the token unique, even if the same user logs in
+    ///   twice at the same instant.
     pub(super) fn token(&self, vault: &Vault, drawn: [u8; 8]) -> String {
         let mut bytes = Vec::with_capacity(BODY + SEAL);
         bytes.push(VERSION);
@@ -61,7 +65,8 @@ impl Login {
         format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes))
     }
 
-    /// Reads a login token; `None` if no member of this cluster has made the token.
+    /// Parses and verifies a login token. Returns `None` if the token was not issued by this
+    /// cluster.
     pub(super) fn of_token(vault: &Vault, token: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
         let (body, seal) = bytes.split_first_chunk::<BODY>()?;
@@ -79,20 +84,20 @@ impl Login {
     }
 }
 
-/// The login tokens whose users have logged out on this node.
+/// The login tokens that have been revoked by logging out on this node.
 #[derive(Debug, Default)]
 pub(super) struct Logins {
     ended: BTreeMap<[u8; 32], WallTime>,
 }
 
 impl Logins {
-    /// Returns whether a login is still valid: its time is not over, and the user has not logged
-    /// out on this node.
+    /// Returns whether a login is valid: it has not expired, and the user has not logged out on
+    /// this node.
     pub(super) fn is_in_force(&self, hash: &[u8; 32], login: &Login, now: WallTime) -> bool {
         login.ends > now && !self.ended.contains_key(hash)
     }
 
-    /// Ends a login on this node only.
+    /// Revokes a login token on this node only.
     pub(super) fn end(&mut self, hash: [u8; 32], ends: WallTime, now: WallTime) {
         if self.ended.len() >= LOGOUTS_MAX {
             self.ended.retain(|_, ends| *ends > now);

@@ -1,4 +1,5 @@
-//! The state of a node's API: open calls, running password checks, logouts and waiting readers.
+//! The state machine behind a node's API. It tracks in-flight calls, pending password checks,
+//! logged-out tokens and clients that are waiting for events.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -30,27 +31,28 @@ use crate::lacking::Lacking;
 use crate::vault::Vault;
 use crate::watch::WatchLine;
 
-/// Maximum number of calls that wait for the log at the same time.
+/// Maximum number of API calls that can be waiting for a Raft commit at the same time.
 const WORKS_MAX: usize = 4_096;
 
 /// Settings of the API, from the configuration.
 #[derive(Clone, Debug, Default)]
 pub struct ApiSettings {
-    /// The region, like `EU868`, for new device profiles that name no region. If no region is
-    /// configured, each device profile must name its region.
+    /// The default region, such as `EU868`, for new device profiles that do not specify one. If no
+    /// default region is configured, each device profile must specify its own.
     pub region: String,
-    /// The uplink channels for new device profiles that name no channels, in regions with a fixed
-    /// channel plan.
+    /// The default uplink channels for new device profiles. The default applies only in regions
+    /// with a fixed channel plan.
     pub channels: Option<ChannelSet>,
     /// The NetID for which the API generates device addresses.
     pub net_id: NetId,
-    /// The port of the MQTT broker, which the API shows together with a new MQTT account.
+    /// The MQTT broker's port, which the API includes in its response when it creates an MQTT
+    /// account.
     pub mqtt_port: u16,
 }
 
 /// The data that the API reads to answer a call.
 pub struct View<'a> {
-    /// The present time.
+    /// The current time.
     pub now: Now,
     /// The replicated state of the cluster.
     pub state: &'a State,
@@ -66,7 +68,7 @@ impl core::fmt::Debug for View<'_> {
     }
 }
 
-/// A call that proposes several commands to the log, one after the other.
+/// An API call that proposes a sequence of commands to the Raft log, one at a time.
 #[derive(Debug)]
 struct Work {
     call: CallId,
@@ -75,7 +77,7 @@ struct Work {
     done: usize,
 }
 
-/// A call whose password is being checked or hashed.
+/// An API call that is waiting for a password to be verified or hashed.
 enum Slow {
     Login { call: CallId, attempt: Attempt, token: LoginToken },
     NoSuchUser { call: CallId, attempt: Attempt },
@@ -94,7 +96,8 @@ pub struct Api {
     members: MemberFeed,
     effects: VecDeque<Effect>,
     next_token: u64,
-    /// The last request of an operator: `true` to drain the node, `false` to let it serve again.
+    /// The operator's most recent drain request: `true` to drain the node, `false` to put it back
+    /// into service.
     drain_asked: Option<bool>,
     queries: Vec<(CallId, Query)>,
 }
@@ -106,10 +109,10 @@ impl core::fmt::Debug for Api {
 }
 
 impl Api {
-    /// Creates an API without calls.
+    /// Creates the API state machine, with no requests in flight.
     ///
-    /// * `seed`: random bytes from the system, from which the API generates identifiers, salts,
-    ///   tokens and nonces.
+    /// * `seed`: random bytes from the operating system. The API derives all its random
+    ///   identifiers, salts, tokens and nonces from this seed.
     pub fn new(settings: ApiSettings, seed: [u8; 32]) -> Self {
         Self {
             settings,
@@ -127,29 +130,30 @@ impl Api {
         }
     }
 
-    /// Returns the next piece of work for the host.
+    /// Returns the next effect for the I/O layer to perform.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    /// Returns whether an operator has asked the node to drain (`true`) or to serve again
-    /// (`false`). Each request is reported only once.
+    /// Takes the operator's pending drain request, if any: `true` to drain the node, `false` to put
+    /// it back into service. Later calls return `None` until the operator makes a new request.
     pub fn take_drain(&mut self) -> Option<bool> {
         self.drain_asked.take()
     }
 
-    /// Returns the new calls that the MQTT broker must answer.
+    /// Removes and returns the pending API calls that the MQTT broker must answer.
     pub fn take_queries(&mut self) -> Vec<(CallId, Query)> {
         core::mem::take(&mut self.queries)
     }
 
-    /// Returns whether an API call waits until the log has decided its commands.
+    /// Returns whether any API call is waiting for a Raft commit.
     pub fn is_writing(&self) -> bool {
         !self.works.is_empty()
     }
 
-    /// Handles a call of the API. The API answers the call with an [`Effect::Reply`], now or later.
-    /// The host itself answers calls that cause an [`Effect::Look`] or [`Effect::Cluster`].
+    /// Handles an API call. The response is normally emitted as an [`Effect::Reply`], either
+    /// immediately or later. Slow queries and cluster operations are passed to the I/O layer, which
+    /// responds to the client directly (see [`Effect::Look`] and [`Effect::Cluster`]).
     pub fn handle_call(
         &mut self,
         view: &View<'_>,
@@ -174,8 +178,8 @@ impl Api {
                 let slow = Slow::Login { call, attempt, token };
                 self.slow(call, from, slow, |token| Effect::CheckPassword { token, password, phc });
             }
-            // The login fails, but the node hashes the password anyway. A quick refusal would
-            // reveal that the user does not exist.
+            // The login fails, but the node hashes the password anyway before it rejects the login.
+            // A fast rejection would reveal whether the user exists.
             Ok(Answer::NoSuchUser { password }) => {
                 let salt = self.draw();
                 let slow = Slow::NoSuchUser { call, attempt };
@@ -226,8 +230,8 @@ impl Api {
         operation: Operation,
     ) -> Result<Answer, ApiError> {
         let state = view.node.state();
-        // After the loss of the majority, a node cannot finish its start, but it still has its
-        // data.
+        // A booting node cannot become ready until the cluster has a quorum. A node that is not
+        // ready still serves reads if the client explicitly accepts local, possibly stale data.
         let (operation, is_local) = match operation {
             Operation::Locally(operation) => (*operation, view.state.cluster().is_some()),
             operation => (operation, false),
@@ -241,9 +245,10 @@ impl Api {
             Operation::GetMetrics => {
                 return Ok(Answer::Now(Outcome::Metrics(view.node.metrics())));
             }
-            // These calls work even during the start. The answer to `GetCluster` explains why the
-            // start takes long. If the cluster has lost its majority, the start never ends. The
-            // node can then still write a backup or recover.
+            // These calls work even while the node is booting. The `GetCluster` response explains
+            // why the node is slow to become ready. If the cluster has lost its quorum, a booting
+            // node never becomes ready. Backup and recovery must therefore work on a node that is
+            // stuck booting.
             Operation::GetCluster
             | Operation::GetDiscovery
             | Operation::RecoverCluster { .. }
@@ -273,13 +278,13 @@ impl Api {
         answer_at(&mut desk, operation)
     }
 
-    /// Forgets a call whose caller has disconnected.
+    /// Discards a pending call after its client has disconnected.
     pub fn handle_call_dropped(&mut self, call: CallId) {
         self.feeds.forget(call);
         self.members.forget(call);
     }
 
-    /// Handles the reply of the log to a proposal.
+    /// Handles the replicated state machine's reply to a proposal.
     ///
     /// * Returns whether the proposal came from the API.
     pub fn handle_reply(&mut self, request: RequestId, reply: &Reply) -> bool {
@@ -296,7 +301,8 @@ impl Api {
         true
     }
 
-    /// Handles the failure of a proposal that got no reply from the log.
+    /// Handles a failed proposal: no reply will come from the replicated state machine, for example
+    /// because the cluster has no quorum.
     ///
     /// * Returns whether the proposal came from the API.
     pub fn handle_proposal_failed(&mut self, request: RequestId, why: ProposalError) -> bool {
@@ -320,7 +326,7 @@ impl Api {
 
     /// Handles the result of a password check.
     ///
-    /// * Returns false if the API has not requested the password check.
+    /// * Returns `false` if no API call is waiting for this password check.
     pub fn handle_password_checked(&mut self, now: Now, token: Token, fits: bool) -> bool {
         self.effects.extend(self.guesses.checked(token));
         match self.slow.remove(&token) {
@@ -333,9 +339,9 @@ impl Api {
         true
     }
 
-    /// Handles the hash of a password, which the host has computed.
+    /// Handles a password hash that the I/O layer has finished computing.
     ///
-    /// * Returns false if the API has not requested the hash.
+    /// * Returns `false` if `token` does not belong to a pending request to hash a password.
     pub fn handle_password_hashed(&mut self, now: Now, token: Token, phc: String) -> bool {
         self.effects.extend(self.guesses.checked(token));
         match self.slow.remove(&token) {
@@ -348,7 +354,7 @@ impl Api {
         true
     }
 
-    /// Handles a part of the event log that the host has read for a reader.
+    /// Handles a batch of event log rows that the I/O layer has read for an API client.
     pub fn handle_events_scanned(&mut self, view: &View<'_>, token: Token, scan: Scan) {
         if let Some(wait) = self.feeds.take_reading(token)
             && let Some(reader) = self.feeds.scanned(view, scan, &mut self.effects)
@@ -357,31 +363,32 @@ impl Api {
         }
     }
 
-    /// Records which rows of the event log are not on this node's disk.
+    /// Records which event log rows are missing from this node's disk.
     pub(crate) fn handle_lacking(&mut self, view: &View<'_>, lacking: Lacking) {
         for reader in self.feeds.set_lacking(lacking) {
             self.read(view, reader, true);
         }
     }
 
-    /// Lets the waiting readers read the event log again after a snapshot has replaced the state.
+    /// Retries all pending reads of the event log after a snapshot has replaced the replicated
+    /// state.
     pub fn handle_restored(&mut self, view: &View<'_>) {
         for reader in self.feeds.take_waiting() {
             self.read(view, reader, true);
         }
     }
 
-    /// Passes a new row of the event log to the readers that wait for it.
+    /// Delivers a new event log row to the API clients that are waiting for it.
     pub fn handle_row(&mut self, row: &EventRow) {
         self.feeds.row(row, &mut self.effects);
     }
 
-    /// Adds a line to the live view.
+    /// Adds an entry to the live view, the activity feed that `tern watch` displays.
     pub fn handle_watch(&mut self, view: &View<'_>, line: &WatchLine) {
         self.feeds.line(view, line.into(), &mut self.effects);
     }
 
-    /// Passes an event about a member of the cluster to the readers that wait for it.
+    /// Delivers a cluster membership event to the API clients that are waiting for it.
     pub(crate) fn handle_member_event(&mut self, event: MemberEvent) {
         self.members.add(event, &mut self.effects);
     }
@@ -430,7 +437,7 @@ impl Api {
         }
     }
 
-    /// Makes the login token that a caller gets if the password is right.
+    /// Creates the login token that the client will receive if the password is correct.
     fn login_token(&mut self, view: &View<'_>, check: &LoginCheck) -> LoginToken {
         let ends = view.now.wall.saturating_add(LOGIN_LASTS);
         let login = Login { user: check.user, generation: check.generation, ends };
@@ -461,7 +468,7 @@ impl Api {
     }
 }
 
-/// Converts a refusal by the log to an error of the API.
+/// Converts the replicated state machine's rejection of a command into an API error.
 fn refused(refusal: &Refusal, done: usize) -> ApiError {
     let mut text = refusal.to_string();
     if done > 0 {

@@ -1,5 +1,4 @@
-//! Remembers the latest events about members of the cluster, and answers the readers of these
-//! events.
+//! Buffers recent cluster membership events and serves them to API clients.
 
 use std::collections::VecDeque;
 
@@ -8,18 +7,19 @@ use super::wire::{MemberEvent, MemberEventPage};
 use crate::effect::Effect;
 use crate::input::CallId;
 
-/// Maximum number of events about members that the node remembers. One page can contain all
-/// remembered events.
+/// Maximum number of membership events that the node buffers. A single API response can hold this
+/// many events.
 const RING_MAX: usize = 1_000;
-/// Maximum number of readers that wait at the same time. Above this limit, the reader that has
-/// waited longest gets an empty page.
+/// Maximum number of API clients that can wait for membership events at the same time. At this
+/// limit, the node makes room for a new client by ending the oldest long poll with an empty
+/// response.
 const WAITING_MAX: usize = 1_024;
 
-/// The remembered events about members, and the readers that wait for the next event.
+/// The buffered membership events, and the API clients that are waiting for the next event.
 #[derive(Debug, Default)]
 pub(super) struct MemberFeed {
     ring: VecDeque<MemberEvent>,
-    /// Sequence number of the newest event that is no longer in memory.
+    /// Sequence number of the last event that was evicted from the buffer.
     forgotten: u64,
     waiting: VecDeque<(CallId, u64)>,
 }
@@ -29,8 +29,9 @@ impl MemberFeed {
         self.ring.back().map_or(self.forgotten, |event| event.sequence)
     }
 
-    /// Answers a reader with the remembered events about members. If there is no new event, the
-    /// reader can wait for one.
+    /// Responds to an API client with the buffered membership events that follow sequence number
+    /// `after`. If there are no new events and `wait` is set, the response is delayed until an
+    /// event arrives.
     pub(super) fn watch(
         &mut self,
         call: CallId,
@@ -52,7 +53,7 @@ impl MemberFeed {
         effects.push_back(page(call, events, after, after < self.forgotten));
     }
 
-    /// Adds an event about a member, and answers the readers that wait for it.
+    /// Buffers a membership event and sends it to the API clients that are waiting for it.
     pub(super) fn add(&mut self, event: MemberEvent, effects: &mut VecDeque<Effect>) {
         for (call, after) in core::mem::take(&mut self.waiting) {
             if event.sequence > after {
@@ -69,7 +70,7 @@ impl MemberFeed {
         self.ring.push_back(event);
     }
 
-    /// Forgets a reader whose caller has disconnected.
+    /// Discards a pending request after its client has disconnected.
     pub(super) fn forget(&mut self, call: CallId) {
         self.waiting.retain(|(other, _)| *other != call);
     }

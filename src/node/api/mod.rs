@@ -1,13 +1,15 @@
-//! The API of the node: checks the rights of a caller, answers questions, and turns changes into
-//! commands for the log. The web layer and the command line only translate requests and answers.
+//! The node's API. The API checks the caller's permissions and responds to read requests. It
+//! converts each write request into commands for the Raft log. The HTTP server and the CLI only
+//! translate requests and responses.
 //!
-//! A call begins with [`Api::handle_call`]. The call causes effects, which the host carries out.
-//! The host returns the results of the effects through the other `handle_` functions. A result is a
-//! reply of the log, a password check, a password hash, or rows of the event log. After each call
-//! of a `handle_` function, take all effects from [`Api::poll_effect`].
+//! Every API call starts at [`Api::handle_call`]. The API performs no I/O itself. Instead, it emits
+//! effects, which are instructions for the I/O layer to carry out. The I/O layer reports the result
+//! of each operation by calling one of the `Api::handle_*` methods. For example, the I/O layer
+//! reports back after it has proposed a Raft command, read the event log, or hashed or verified a
+//! password. After calling any `handle_` method, drain all effects with [`Api::poll_effect`].
 //!
-//! Fields, paths and roles are the same as in ChirpStack's REST API. Comments name each field that
-//! ChirpStack's API does not have.
+//! Fields, paths and roles are the same as in ChirpStack's REST API. Fields that ChirpStack's API
+//! lacks are identified as such in their comments.
 
 mod desk;
 mod dev_addr;

@@ -18,61 +18,63 @@ use super::wire::{
 /// The credentials of a caller of the API.
 #[derive(Clone, Debug)]
 pub enum Credentials {
-    /// The caller has no credentials. A caller without credentials can only log in, and ask for
-    /// health and metrics.
+    /// The caller has no credentials. An anonymous caller can only log in, check the node's health
+    /// and read metrics.
     Anonymous,
-    /// The caller has no credentials, and its network address is known. Failed logins are counted
-    /// for each address.
+    /// The caller has no credentials, but the caller's IP address is known. Failed logins are
+    /// counted per IP address.
     Stranger(core::net::IpAddr),
-    /// The caller uses the local socket. Only a process on the same computer with the uid of the
-    /// server can open this socket (mode 0600). The caller has the rights of a global
-    /// administrator. Only the code that serves the local socket is allowed to use this variant.
+    /// The caller is connected through the local Unix socket. The socket has mode 0600, so only
+    /// local processes that run under the server's uid can open it. The caller has the rights of a
+    /// global administrator. Only the code that serves the local socket is allowed to use this
+    /// variant.
     Local,
-    /// The caller has given a login token or an API key.
+    /// The caller has supplied a login token or an API key.
     Bearer(Secret),
 }
 
-/// The events of the event log that a caller wants.
+/// Selects the events that a call reads from the event log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EventFilter {
-    /// Sequence number after which the wanted events begin; `None` if only new events are wanted.
+    /// Return only events after this sequence number. `None` selects only future events.
     pub after: Option<u64>,
-    /// Maximum number of events in the answer, 1..=1,000; 0 stands for 100.
+    /// Maximum number of events in the response, 1..=1,000. The value 0 selects the default of 100.
     pub limit: u32,
-    /// Id or name of the application whose events are wanted. An empty text stands for all
-    /// applications that the caller can see.
+    /// ID or name of the application to filter by. An empty string matches all applications that
+    /// the caller can see.
     pub application_id: String,
-    /// DevEUI or name of the device whose events are wanted. An empty text stands for any device.
+    /// DevEUI or name of the device to filter by. An empty string matches any device.
     pub dev_eui: String,
-    /// Whether the call waits for the next event if no event matches.
+    /// Whether to wait for a matching event if there is none yet.
     pub wait: bool,
 }
 
-/// The lines of the live view that a caller wants.
+/// A filter for the activity feed that `tern watch` displays.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchFilter {
-    /// Number after which the wanted lines begin; `None` if only new lines are wanted.
+    /// Return only feed entries with a sequence number greater than this value. `None` selects only
+    /// future activity.
     pub after: Option<u64>,
-    /// DevEUI or name of the device whose lines are wanted. An empty text stands for any device.
+    /// DevEUI or name of the device to filter by. An empty string matches any device.
     pub dev_eui: String,
-    /// EUI of the gateway whose lines are wanted. An empty text stands for any gateway.
+    /// EUI of the gateway to filter by. An empty string matches any gateway.
     pub gateway_id: String,
-    /// Whether the call waits for the next line if no line matches.
+    /// Whether to delay the response until the activity feed contains a matching entry.
     pub wait: bool,
 }
 
-/// Selects the events about cluster members that a call returns.
+/// Selects the cluster membership events that a call returns.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberFilter {
-    /// Number after which the wanted events begin; `None` if only new events are wanted.
+    /// Return only events after this sequence number. `None` selects only future events.
     pub after: Option<u64>,
-    /// Whether the call waits for the next event if there is no new event.
+    /// Whether to wait for a new event if there is none yet.
     pub wait: bool,
 }
 
 impl Operation {
-    /// Returns whether the operation concerns only this node. Even without a quorum, the node can
-    /// answer an operation that concerns only itself.
+    /// Returns whether the operation concerns only this node. Node-local operations work even
+    /// without a quorum.
     pub const fn is_of_this_node(&self) -> bool {
         matches!(
             self,
@@ -100,7 +102,7 @@ impl Operation {
 }
 
 impl Operation {
-    /// Returns the login name of an attempt to log in, or an empty text.
+    /// Returns the user name if this operation is a login attempt, and an empty string otherwise.
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other operation is a login")]
     pub(super) fn login_name(&self) -> &str {
         match self {
@@ -110,9 +112,11 @@ impl Operation {
         }
     }
 
-    /// Returns whether the operation only reads objects or events. An outdated answer to such an
-    /// operation can mislead people, but it causes no damage. A login changes nothing, and each use
-    /// of its token is checked anew.
+    /// Returns whether the operation only reads objects or events. A stale response to a read-only
+    /// operation might mislead a user, but it cannot do any damage. Logging in is treated as
+    /// read-only, because it changes no state. If a node's copy of a user account is out of date,
+    /// the node might accept a login that it should have rejected. A wrongly accepted login is
+    /// harmless, because every later request checks whether the login token has been revoked.
     pub const fn only_reads(&self) -> bool {
         matches!(
             self,
@@ -146,16 +150,16 @@ impl Operation {
     }
 }
 
-/// An operation of the API. An operation can name an object by its identifier or by its name. The
-/// name must be unique among the objects that the caller can see. EUIs can contain dashes, colons
-/// or spaces, and letters in upper or lower case.
+/// An operation of the API. An operation can refer to an object by ID or by name. A lookup by name
+/// fails if the caller can see several objects with that name. EUIs can contain dashes, colons or
+/// spaces, and letters in upper or lower case.
 #[derive(Clone, Debug)]
 pub enum Operation {
     /// Create a tenant.
     CreateTenant(Tenant),
     /// Show one tenant, by id or name.
     GetTenant(String),
-    /// Change a tenant. The request replaces all values of the tenant.
+    /// Change a tenant. The request replaces all of the tenant's fields.
     UpdateTenant(Tenant),
     /// Delete a tenant and everything that it owns.
     DeleteTenant(String),
@@ -185,24 +189,24 @@ pub enum Operation {
     CreateUser(NewUser),
     /// Show one user, by id or login name.
     GetUser(String),
-    /// Change all values of a user except the password.
+    /// Replace all of a user's fields except the password.
     UpdateUser(User),
     /// Delete a user.
     DeleteUser(String),
     /// List all users.
     ListUsers(ListQuery),
-    /// Set the password of a user, and end all logins of the user.
+    /// Set a user's password and revoke all of the user's login tokens.
     SetPassword {
         /// Id or login name of the user.
         user: String,
-        /// The new password; `None` if the server must generate a password and show it once.
+        /// The new password. If `None`, the server generates a password and shows it only once.
         password: Option<Secret>,
     },
     /// Create an API key.
     CreateApiKey(ApiKey),
     /// Delete an API key.
     DeleteApiKey(String),
-    /// List the API keys of a tenant, or those of global administrators.
+    /// List a tenant's API keys, or list the API keys that have global administrator rights.
     ListApiKeys(ListQuery),
     /// Log in with the name and the password of a user.
     Login {
@@ -211,9 +215,9 @@ pub enum Operation {
         /// Password of the user.
         password: Secret,
     },
-    /// Log out: end the login whose token the caller uses for this call.
+    /// Log out, revoking the login token that authenticated this call.
     Logout,
-    /// Show the user and the rights of the caller.
+    /// Show the caller's user account and permissions.
     GetProfile,
     /// Create an application.
     CreateApplication(Application),
@@ -233,8 +237,9 @@ pub enum Operation {
     UpdateDeviceProfile(Box<DeviceProfile>),
     /// Delete a device profile that no device uses.
     DeleteDeviceProfile(String),
-    /// List the device profiles of a tenant and the global ones, or all device profiles that the
-    /// caller can see.
+    /// List device profiles. If a tenant is given, the list contains that tenant's profiles and the
+    /// global profiles. If no tenant is given, the list contains every profile that the caller can
+    /// see.
     ListDeviceProfiles(ListQuery),
     /// Register a device.
     CreateDevice(Device),
@@ -246,7 +251,7 @@ pub enum Operation {
     DeleteDevice(String),
     /// List the devices of an application or a profile, or all devices that the caller can see.
     ListDevices(ListQuery),
-    /// Set the root keys of a device that has none.
+    /// Set the root keys of a device that does not have any yet.
     CreateDeviceKeys(DeviceKeys),
     /// Show the root keys of a device.
     GetDeviceKeys(String),
@@ -254,24 +259,24 @@ pub enum Operation {
     UpdateDeviceKeys(DeviceKeys),
     /// Remove the root keys of a device.
     DeleteDeviceKeys(String),
-    /// Forget which DevNonces a device has used.
+    /// Clear the record of DevNonces that a device has used.
     FlushDevNonces(String),
     /// Activate a device by personalisation (ABP).
     ActivateDevice(DeviceActivation),
-    /// End the activation of a device.
+    /// Deactivate a device, ending its LoRaWAN session.
     DeactivateDevice(String),
     /// Show the activation of a device.
     GetActivation(String),
-    /// Generate a random device address that no device has.
+    /// Generate a random DevAddr that is not in use.
     GetRandomDevAddr(String),
-    /// Show the next downlink counter value of a device. An application that encrypts its payloads
-    /// itself needs this counter value.
+    /// Show a device's next downlink frame counter. An application needs the frame counter if it
+    /// does its own payload encryption.
     GetNextFCntDown(String),
-    /// Put a downlink into the queue of a device.
+    /// Add a downlink to a device's queue.
     Enqueue {
         /// The new downlink.
         item: QueueItem,
-        /// Whether to delete the device's waiting downlinks before the new one is added.
+        /// Whether to flush the device's queue before adding the new downlink.
         flush: bool,
     },
     /// Show the downlink queue of a device.
@@ -281,11 +286,10 @@ pub enum Operation {
         /// Whether to return only the number of downlinks, and not the downlinks themselves.
         count_only: bool,
     },
-    /// Delete the waiting downlinks of a device. Downlinks that the server has begun to send stay
-    /// in the queue.
+    /// Flush a device's downlink queue. Downlinks that are already in flight stay in the queue.
     FlushQueue(String),
-    /// Delete one downlink from the queue of a device. If the server has begun to send the
-    /// downlink, the call is refused as a conflict.
+    /// Delete one downlink from the queue of a device. If the downlink is already in flight, the
+    /// call fails with a conflict error.
     CancelItem {
         /// DevEUI or name of the device.
         device: String,
@@ -304,60 +308,59 @@ pub enum Operation {
     ListGateways(ListQuery),
     /// List the gateways that send messages to this node but are not registered.
     ListUnknownGateways,
-    /// Create an account of the MQTT broker.
+    /// Create an MQTT account.
     CreateMqttUser(MqttUser),
-    /// Show one account of the MQTT broker.
+    /// Show one MQTT account.
     GetMqttUser(String),
-    /// Change an account of the MQTT broker. If the caller gives no new password, the old password
-    /// stays valid.
+    /// Change an MQTT account. If the caller gives no new password, the old password stays valid.
     UpdateMqttUser(MqttUser),
-    /// Delete an account of the MQTT broker.
+    /// Delete an MQTT account.
     DeleteMqttUser(String),
-    /// List the accounts of the MQTT broker that the caller can see.
+    /// List the MQTT accounts that the caller can see.
     ListMqttUsers(ListQuery),
     /// Import a device from another server (see [`DeviceImport`]).
     ImportDevice(Box<DeviceImport>),
     /// Import many devices, or only report what the import would change.
     ImportDevices(DevicesImport),
-    /// Read rows of the event log.
+    /// Fetch events from the event log.
     ReadEvents(EventFilter),
-    /// Read lines of the live view.
+    /// Fetch entries from the live view, the activity feed that `tern watch` displays.
     Watch(WatchFilter),
-    /// Read events about the members of the cluster.
+    /// Fetch the events that record changes in cluster membership.
     WatchMembers(MemberFilter),
     /// Show the identity and the state of the node.
     GetNode,
-    /// Tell a load balancer whether the node is ready.
+    /// Check whether the node is ready. This health check is meant for load balancers.
     GetHealth,
     /// Show the node's metrics.
     GetMetrics,
-    /// Show in the live view that the web layer has refused requests. This operation has no HTTP
-    /// path, because only the web layer itself uses the operation.
+    /// Add an entry to the `tern watch` feed, saying that the HTTP server has rejected requests.
+    /// This operation is internal to the HTTP server and has no URL.
     NoteRefusals {
-        /// The reason why the requests were refused.
+        /// The reason why the requests were rejected.
         reason: String,
-        /// Number of refused requests since the last line of this kind in the live view.
+        /// Number of requests that have been rejected since the previous report.
         count: u64,
     },
-    /// Stop serving gateways. The node no longer acknowledges the PULL_DATA of gateways, so that
-    /// the gateways switch to another node. If this node leads the cluster, another node becomes
-    /// the leader.
+    /// Stop serving gateways. The node stops acknowledging PULL_DATA packets, which makes the
+    /// gateways switch to another node. If this node is the Raft leader, it hands over leadership
+    /// to another node.
     Drain,
-    /// Let a drained node serve again.
+    /// Put a drained node back into service.
     EndDrain,
     /// Show the cluster as this node sees it.
     GetCluster,
     /// Show which nodes can talk with each other.
     GetPartitions,
-    /// Show what discovery finds.
+    /// Show the results of node discovery.
     GetDiscovery,
     /// Let a node that has left its cluster take part in discovery again.
     EnableDiscovery,
-    /// Show how far an upgrade is.
+    /// Show the progress of a cluster upgrade.
     GetUpgrade,
-    /// Raise the feature level of the log to the one that all members know.
+    /// Raise the cluster's feature level to the highest level that all members support.
     FinishUpgrade,
-    /// Change the cookie of all members.
+    /// Change the cluster cookie (the shared secret) on all members.
     RotateCookie(cluster::rotation::Order),
     /// List the MQTT clients of all nodes.
     ListMqttClients(ListQuery),
@@ -365,56 +368,58 @@ pub enum Operation {
     KickMqttClient(String, String),
     /// List the MQTT sessions that the cluster stores.
     ListMqttSessions(ListQuery),
-    /// End the MQTT session with this user name and this client identifier.
+    /// End an MQTT session. The session is identified by its user name and client identifier.
     EndMqttSession(String, String),
-    /// List the route table behind this topic filter.
+    /// List one page of the MQTT route table, starting after the given topic filter.
     ListRoutes(String),
     /// Compare the route tables of all nodes.
     CheckRoutes,
-    /// Show the settings of the cluster that can change while it runs.
+    /// Show the cluster-wide settings that can be changed at runtime.
     GetClusterSettings,
     /// Change settings of the cluster.
     SetClusterSettings(ClusterSettings),
-    /// Bring this node and another node into one cluster.
+    /// Make this node join another node's cluster, or make the other node join this node's cluster.
     JoinCluster {
         /// The other node, as `name@host`, `name@host:port` or `host:port`.
         target: String,
-        /// Whether this node is allowed to give up its own devices in order to join. A node that
-        /// gives up its devices keeps their old data on its disk.
+        /// Whether this node is allowed to join the other cluster even if that means discarding its
+        /// locally registered devices. The data of the discarded devices is archived on the node's
+        /// disk.
         discard_local: bool,
-        /// Whether the other node must join the cluster of this node. If `attach` is not set, this
-        /// node can join the cluster of the other node.
+        /// If `true`, the target node must join this node's cluster, not the other way round. If
+        /// `false`, either node can end up joining the other node's cluster.
         attach: bool,
     },
-    /// Leave the cluster. After leaving, this node runs alone and without data.
+    /// Leave the cluster. A node that has left its cluster runs standalone, with no data.
     LeaveCluster,
     /// Create a new cluster on a node that has left its old cluster.
     StandAlone,
-    /// Remove another node from the cluster, whether it runs or not.
+    /// Remove another node from the cluster, whether or not that node is running.
     RemoveMember {
         /// Name or raft id of the node to remove.
         member: String,
     },
-    /// Check whether the caller is allowed to take a backup with this passphrase. Only the web
-    /// layer uses this operation, before it writes the backup.
+    /// Check whether the caller is allowed to take a backup with this passphrase. The HTTP server
+    /// issues this operation internally before it writes a backup.
     BackUp {
         /// The passphrase that encrypts the keys in the backup.
         passphrase: Secret,
         /// Whether the backup omits the rows of the event log.
         without_events: bool,
     },
-    /// Answer a reading operation from this node's own state, even if that state is outdated. The
-    /// web layer uses this operation if there is no majority, and marks the answer.
+    /// Serve a read-only operation from this node's local state, even if that state is stale. The
+    /// HTTP server falls back to this operation when there is no quorum, and flags the response as
+    /// possibly stale.
     Locally(Box<Self>),
-    /// Let this node continue alone as a new cluster, because its cluster has permanently lost the
-    /// majority.
+    /// Turn this node into a new single-node cluster after its old cluster has permanently lost its
+    /// quorum.
     RecoverCluster {
         /// Whether all devices must activate again.
         end_sessions: bool,
     },
 }
 
-/// The outcome of an operation of the API. The HTTP answer contains the outcome as JSON.
+/// The outcome of an operation of the API. The outcome is serialized as JSON in the HTTP response.
 #[derive(Clone, Debug, serde::Serialize)]
 #[serde(untagged)]
 pub enum Outcome {
@@ -422,101 +427,102 @@ pub enum Outcome {
     Empty(Empty),
     /// The identifier of a new object.
     Created(Created),
-    /// The answer to [`Operation::GetTenant`].
+    /// The response to [`Operation::GetTenant`].
     Tenant(TenantDetails),
-    /// The answer to [`Operation::ListTenants`].
+    /// The response to [`Operation::ListTenants`].
     Tenants(List<TenantListItem>),
-    /// The answer to [`Operation::GetTenantUser`].
+    /// The response to [`Operation::GetTenantUser`].
     TenantUser(TenantUserDetails),
-    /// The answer to [`Operation::ListTenantUsers`].
+    /// The response to [`Operation::ListTenantUsers`].
     TenantUsers(List<TenantUserListItem>),
-    /// The answer to [`Operation::CreateUser`].
+    /// The response to [`Operation::CreateUser`].
     UserCreated(UserCreated),
-    /// The answer to [`Operation::GetUser`].
+    /// The response to [`Operation::GetUser`].
     User(UserDetails),
-    /// The answer to [`Operation::ListUsers`].
+    /// The response to [`Operation::ListUsers`].
     Users(List<UserListItem>),
-    /// The answer to [`Operation::SetPassword`] if the server has generated the password.
+    /// The response to [`Operation::SetPassword`] if the server has generated the password.
     Password(NewPassword),
-    /// The answer to [`Operation::CreateApiKey`].
+    /// The response to [`Operation::CreateApiKey`].
     ApiKeyCreated(ApiKeyCreated),
-    /// The answer to [`Operation::ListApiKeys`].
+    /// The response to [`Operation::ListApiKeys`].
     ApiKeys(List<ApiKey>),
-    /// The answer to [`Operation::Login`].
+    /// The response to [`Operation::Login`].
     Login(LoginToken),
-    /// The answer to [`Operation::GetProfile`].
+    /// The response to [`Operation::GetProfile`].
     Profile(Profile),
-    /// The answer to [`Operation::GetApplication`].
+    /// The response to [`Operation::GetApplication`].
     Application(ApplicationDetails),
-    /// The answer to [`Operation::ListApplications`].
+    /// The response to [`Operation::ListApplications`].
     Applications(List<ApplicationListItem>),
-    /// The answer to [`Operation::GetDeviceProfile`].
+    /// The response to [`Operation::GetDeviceProfile`].
     DeviceProfile(Box<DeviceProfileDetails>),
-    /// The answer to [`Operation::ListDeviceProfiles`].
+    /// The response to [`Operation::ListDeviceProfiles`].
     DeviceProfiles(List<DeviceProfileListItem>),
-    /// The answer to [`Operation::GetDevice`].
+    /// The response to [`Operation::GetDevice`].
     Device(Box<DeviceDetails>),
-    /// The answer to [`Operation::ListDevices`].
+    /// The response to [`Operation::ListDevices`].
     Devices(List<DeviceListItem>),
-    /// The answer to [`Operation::ImportDevices`].
+    /// The response to [`Operation::ImportDevices`].
     Imported(ImportReport),
-    /// The answer to [`Operation::GetDeviceKeys`].
+    /// The response to [`Operation::GetDeviceKeys`].
     DeviceKeys(DeviceKeysDetails),
-    /// The answer to [`Operation::GetActivation`].
+    /// The response to [`Operation::GetActivation`].
     Activation(ActivationDetails),
-    /// The answer to [`Operation::GetRandomDevAddr`].
+    /// The response to [`Operation::GetRandomDevAddr`].
     DevAddr(RandomDevAddr),
-    /// The answer to [`Operation::GetNextFCntDown`].
+    /// The response to [`Operation::GetNextFCntDown`].
     NextFCntDown(NextFCntDown),
-    /// The answer to [`Operation::GetQueue`].
+    /// The response to [`Operation::GetQueue`].
     Queue(QueueItems),
-    /// The answer to [`Operation::GetGateway`].
+    /// The response to [`Operation::GetGateway`].
     Gateway(Box<GatewayDetails>),
-    /// The answer to [`Operation::ListGateways`].
+    /// The response to [`Operation::ListGateways`].
     Gateways(List<GatewayListItem>),
-    /// The answer to [`Operation::ListUnknownGateways`].
+    /// The response to [`Operation::ListUnknownGateways`].
     UnknownGateways(List<UnknownGateway>),
-    /// The answer to [`Operation::CreateMqttUser`].
+    /// The response to [`Operation::CreateMqttUser`].
     MqttUserCreated(MqttUserCreated),
-    /// The answer to [`Operation::GetMqttUser`].
+    /// The response to [`Operation::GetMqttUser`].
     MqttUser(MqttUser),
-    /// The answer to [`Operation::ListMqttUsers`].
+    /// The response to [`Operation::ListMqttUsers`].
     MqttUsers(List<MqttUser>),
-    /// The answer to [`Operation::ReadEvents`].
+    /// The response to [`Operation::ReadEvents`].
     Events(EventPage),
-    /// The answer to [`Operation::Watch`].
+    /// The response to [`Operation::Watch`].
     Watch(WatchPage),
-    /// The answer to [`Operation::WatchMembers`].
+    /// The response to [`Operation::WatchMembers`].
     MemberEvents(MemberEventPage),
-    /// The answer to [`Operation::GetNode`].
+    /// The response to [`Operation::GetNode`].
     Node(Box<NodeInfo>),
-    /// The answer to [`Operation::GetCluster`].
+    /// The response to [`Operation::GetCluster`].
     Cluster(Box<ClusterInfo>),
-    /// The answer to [`Operation::GetPartitions`].
+    /// The response to [`Operation::GetPartitions`].
     Partitions(Box<PartitionInfo>),
-    /// The answer to [`Operation::GetDiscovery`].
+    /// The response to [`Operation::GetDiscovery`].
     Discovery(Box<DiscoveryInfo>),
-    /// The answer to [`Operation::GetUpgrade`] and [`Operation::FinishUpgrade`].
+    /// The response to [`Operation::GetUpgrade`] and [`Operation::FinishUpgrade`].
     Upgrade(super::wire::UpgradeInfo),
-    /// The answer to [`Operation::RotateCookie`].
+    /// The response to [`Operation::RotateCookie`].
     CookieRotation(super::wire::CookieRotation),
-    /// The answer to [`Operation::ListMqttClients`] and [`Operation::KickMqttClient`].
+    /// A list of MQTT clients. Both [`Operation::ListMqttClients`] and
+    /// [`Operation::KickMqttClient`] return this variant.
     MqttClients(MqttClients),
-    /// The answer to [`Operation::ListMqttSessions`].
+    /// The response to [`Operation::ListMqttSessions`].
     MqttSessions(List<MqttSession>),
-    /// The answer to [`Operation::ListRoutes`].
+    /// The response to [`Operation::ListRoutes`].
     MqttRoutes(MqttRoutes),
-    /// The answer to [`Operation::CheckRoutes`].
+    /// The response to [`Operation::CheckRoutes`].
     RouteCheck(RouteCheck),
-    /// The answer to [`Operation::GetClusterSettings`].
+    /// The response to [`Operation::GetClusterSettings`].
     ClusterSettings(ClusterSettings),
-    /// The answer to [`Operation::JoinCluster`], [`Operation::LeaveCluster`] and
+    /// The response to [`Operation::JoinCluster`], [`Operation::LeaveCluster`] and
     /// [`Operation::RemoveMember`].
     Membership(MembershipAnswer),
-    /// The answer to [`Operation::GetHealth`].
+    /// The response to [`Operation::GetHealth`].
     Health(Health),
-    /// The answer to [`Operation::GetMetrics`]. The API does not convert metrics to JSON, because
-    /// the web layer writes them in the text format of Prometheus.
+    /// The response to [`Operation::GetMetrics`]. Metrics are not serialized as JSON, because the
+    /// HTTP server writes them in the Prometheus text format.
     #[serde(skip_serializing)]
     Metrics(Vec<Metric>),
 }

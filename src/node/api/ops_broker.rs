@@ -1,6 +1,6 @@
-//! Operations on the clients, sessions and routes of the MQTT broker, and the text form of an
-//! account's rules. Only global administrators can use these operations, because client identifiers
-//! and filters belong to all tenants.
+//! API operations on the MQTT broker's clients, sessions and routes. This module also parses and
+//! formats the access rules of MQTT accounts. Only global administrators can use these operations,
+//! because client IDs and topic filters are not scoped to a tenant.
 
 use mqtt::TopicFilter;
 use store::limits::{BROKER_LEVEL, MQTT_RULES_MAX};
@@ -16,11 +16,13 @@ use crate::broker::Query;
 use crate::hashes::KnownHash;
 use crate::liveness::name_of;
 
-/// Highest offset in the list of clients. Each node reports all clients up to the end of the page.
+/// Maximum pagination offset for listing MQTT clients. Large offsets are expensive, because every
+/// node has to return a list of up to `offset + limit` entries.
 const OFFSET_MAX: u32 = 9_000;
 
 impl Desk<'_> {
-    /// Answers an operation on the broker or its accounts, and passes any other operation on.
+    /// Handles operations that concern the MQTT broker or MQTT accounts. Any other operation is
+    /// forwarded to `answer_device`.
     #[expect(clippy::wildcard_enum_match_arm, reason = "what is left is about one device")]
     pub(super) fn answer_broker(&mut self, operation: Operation) -> Result<Answer, ApiError> {
         use Operation as O;
@@ -40,7 +42,8 @@ impl Desk<'_> {
         }
     }
 
-    /// Refuses a change that a member with an older version of Tern could not read.
+    /// Rejects a change that cluster members running an older version of Tern would be unable to
+    /// decode.
     pub(super) fn need_broker_level(&self) -> Result<(), ApiError> {
         if self.view.state.feature_level() >= BROKER_LEVEL {
             return Ok(());
@@ -92,7 +95,7 @@ impl Desk<'_> {
         Answer::one(Command::CloseClientSession { client_id, fence, end: true, expiry_s: None })
     }
 
-    /// Returns the password hash that a request imports, if there is one.
+    /// Returns the precomputed password hash that the request supplies, if any.
     pub(super) fn imported_hash(&self, user: &MqttUser) -> Result<Option<PasswordHash>, ApiError> {
         let text = user.password_hash.trim();
         if text.is_empty() {
@@ -109,8 +112,8 @@ impl Desk<'_> {
         Ok(Some(PasswordHash::Phc(text.to_owned())))
     }
 
-    /// Reads the rules of an account. A rule can reach beyond a tenant, so only global
-    /// administrators can give rules.
+    /// Parses the access rules of an MQTT account. Only global administrators can set rules,
+    /// because a rule can grant access to other tenants' topics.
     pub(super) fn read_rules(&self, texts: &[String]) -> Result<Option<Vec<MqttRule>>, ApiError> {
         if texts.is_empty() {
             return Ok(None);
@@ -127,7 +130,7 @@ impl Desk<'_> {
     }
 }
 
-/// Reads a rule like `allow subscribe plant/%u/#`.
+/// Parses an access rule such as `allow subscribe plant/%u/#`.
 fn read_rule(text: &str) -> Result<MqttRule, String> {
     const FORM: &str = "write allow or deny, then publish, subscribe or all, then a topic filter";
     let (verdict, rest) = text.trim().split_once(char::is_whitespace).ok_or(FORM)?;
@@ -137,7 +140,8 @@ fn read_rule(text: &str) -> Result<MqttRule, String> {
         "deny" => false,
         _ => return Err(FORM.to_owned()),
     };
-    // The other words are those of Mosquitto and EMQX.
+    // Mosquitto and EMQX spellings are accepted too: `write` for `publish`, `read` for `subscribe`,
+    // and `pubsub` or `readwrite` for `all`.
     let (publish, subscribe) = match action.to_lowercase().as_str() {
         "publish" | "write" => (true, false),
         "subscribe" | "read" => (false, true),
@@ -158,7 +162,7 @@ fn read_rule(text: &str) -> Result<MqttRule, String> {
     Ok(MqttRule { allow, publish, subscribe, filter })
 }
 
-/// Writes a rule in the form that [`read_rule`] reads.
+/// Formats a rule in the syntax that [`read_rule`] parses.
 pub(super) fn rule_text(rule: &MqttRule) -> String {
     let action = match (rule.publish, rule.subscribe) {
         (true, true) => "all",

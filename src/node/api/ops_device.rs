@@ -14,7 +14,7 @@ use super::operation::{Operation, Outcome};
 use super::wire;
 use crate::vault::{aad_root, aad_session};
 
-/// Maximum number of random device addresses that the API tries in order to find an unused one.
+/// Maximum number of attempts to generate a random DevAddr that is not in use.
 const ADDRESS_TRIES: usize = 64;
 
 impl Desk<'_> {
@@ -71,17 +71,18 @@ impl Desk<'_> {
     fn update_device(&mut self, device: wire::Device) -> Result<Answer, ApiError> {
         let old = self.device_to_change(&device.dev_eui)?;
         let mut value = self.device_of_wire(old.dev_eui, device)?;
-        // If a registration has no JoinEUI, the API shows the JoinEUI that the device has sent
-        // last. If a client sends the shown JoinEUI back, the API must not store it in the
-        // registration.
+        // If a device is registered without a JoinEUI, the API reports the JoinEUI that the device
+        // last sent. API clients often read a device, edit one field and write all fields back,
+        // including the JoinEUI. If a client only echoes the reported JoinEUI, do not save that
+        // value as the device's registered JoinEUI.
         if old.join_eui.is_none() && value.join_eui == old.last_join_eui {
             value.join_eui = None;
         }
         Answer::one(Command::PutDevice(Box::new(Put { must_exist: Some(true), value })))
     }
 
-    /// Makes the registration of a device from the values of a call. Replaces the names of the
-    /// application and the device profile by identifiers, and checks the caller's rights.
+    /// Builds a device record from the fields of an API request. Resolves application and device
+    /// profile names to IDs, and checks the caller's permissions.
     pub(super) fn device_of_wire(
         &self,
         dev_eui: DevEui,
@@ -163,14 +164,14 @@ impl Desk<'_> {
         Answer::one(command)
     }
 
-    /// Returns the LoRaWAN version in the profile of a device. If the profile no longer exists,
-    /// returns LoRaWAN 1.0.0.
+    /// Returns the LoRaWAN version that a device's profile specifies. Falls back to LoRaWAN 1.0.0
+    /// if the device's profile no longer exists.
     fn version_of(&self, device: &Device) -> MacVersion {
         let profile = self.view.state.device_profile(device.device_profile_id);
         profile.map_or(MacVersion::V1_0_0, |profile| profile.mac.mac_version)
     }
 
-    /// Encrypts the root keys of a device, and makes the command that sets them.
+    /// Encrypts a device's root keys and builds the command that stores them.
     pub(super) fn keys_command(
         &mut self,
         dev_eui: DevEui,
@@ -264,9 +265,11 @@ impl<'a> Desk<'a> {
         profile.ok_or_else(|| missing("device profile", &device.device_profile_id.to_string()))
     }
 
-    /// Encrypts the session keys of a device. If the device already has the same keys, returns the
-    /// stored ciphertext. An unchanged ciphertext shows the log that the keys are not new. The log
-    /// restarts the downlink counters only for new keys.
+    /// Encrypts the session keys of a device. If the device already uses the same session keys,
+    /// returns their existing ciphertext instead of encrypting them again. Encrypting the same
+    /// plaintext twice gives two different ciphertexts, because each encryption uses a new nonce.
+    /// The state machine compares only ciphertexts, so it would mistake re-encrypted session keys
+    /// for new keys. Downlink frame counters are reset only when the keys change.
     pub(super) fn seal_session(&mut self, device: &Device, keys: &SessionKeys) -> Sealed {
         let aad = aad_session(device.dev_eui);
         let secret = zeroize::Zeroizing::new(keys.to_bytes());
@@ -337,20 +340,22 @@ impl<'a> Desk<'a> {
     }
 }
 
-/// Returns the newest activation of a device. A new activation exists from the join-accept on, even
-/// if the device has not used it yet. An application that encrypts its payloads itself needs the
-/// new keys for its first downlink.
+/// Returns a device's newest session. After a join-accept, the device has a pending session until
+/// it first uses the new keys. This function prefers the pending session to the active session. An
+/// application that encrypts payloads itself needs the new session keys right after the join, to
+/// queue its first downlink.
 fn newest_session(device: &Device) -> Option<&DeviceSession> {
     device.pending_session.as_ref().or(device.session.as_ref())
 }
 
-/// Returns the JoinEUI that the API shows for a device. If the registration allows any JoinEUI, the
-/// API shows the device's last JoinEUI, or zeros.
+/// Returns the JoinEUI that the API shows for a device. The registered JoinEUI takes precedence
+/// over the JoinEUI that the device last sent. If the device has no known JoinEUI, the result is
+/// all zeros.
 fn shown_join_eui(device: &Device) -> JoinEui {
     device.join_eui.or(device.last_join_eui).unwrap_or_default()
 }
 
-/// Makes a session from an activation by personalisation (ABP).
+/// Creates a session for activation by personalisation (ABP).
 pub(super) fn activated(
     activation: AbpActivation,
     profile: &MacProfile,
@@ -364,8 +369,9 @@ pub(super) fn parse_dev_addr(text: &str) -> Result<DevAddr, ApiError> {
     text.parse().map_err(|error: ParseIdError| ApiError::invalid("devAddr", error.to_string()))
 }
 
-/// Parses the session keys of a device. Up to LoRaWAN 1.0.4, the three network keys are equal. If a
-/// network key is missing, the first given network key is used instead.
+/// Parses the session keys of a device. LoRaWAN 1.0.x has a single network session key (NwkSKey),
+/// which is used in place of all three LoRaWAN 1.1 network keys. If any of the three network keys
+/// is empty, the first non-empty network key is used in its place.
 pub(super) fn session_keys(
     f_nwk_s_int: &str,
     s_nwk_s_int: &str,

@@ -1,9 +1,9 @@
 //! Imports devices from another server or from a list of keys.
 //!
-//! An import of one device replaces the registration of the device. An import of many devices
-//! changes only the given values of an existing device, and the answer lists the changes. With
-//! `dryRun`, the server writes nothing. All devices of one import are in one command to the log, so
-//! the server writes either all of them or none.
+//! Importing a single device overwrites any existing registration of that device with the imported
+//! data. If a device already exists, a bulk import changes only the supplied fields. The response
+//! to a bulk import lists the changes. With `dryRun`, the server writes nothing. An import is a
+//! single command in the Raft log, so either all of its devices are written or none are.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ use crate::vault::aad_root;
 /// Maximum number of downlinks that one import can add to the queue of a device.
 const IMPORTED_ITEMS_MAX: usize = 256;
 
-/// Imports one device.
+/// Single-device import.
 impl Desk<'_> {
     pub(super) fn import_device(&mut self, import: wire::DeviceImport) -> Result<Answer, ApiError> {
         self.need_admin()?;
@@ -37,8 +37,7 @@ impl Desk<'_> {
         Answer::done(self.import_commands(vec![one]), Outcome::Empty(Empty {}))
     }
 
-    /// Converts an imported device from the type that the API uses to the type that the command
-    /// uses.
+    /// Converts an imported device from its API representation to its Raft command representation.
     fn imported(&mut self, import: wire::DeviceImport) -> Result<ImportedDevice, ApiError> {
         if import.queue.len() > IMPORTED_ITEMS_MAX {
             let why = format!("at most {IMPORTED_ITEMS_MAX} downlinks");
@@ -63,9 +62,9 @@ impl Desk<'_> {
         Ok(ImportedDevice { put: Put { must_exist: None, value: new }, keys, session, queue })
     }
 
-    /// Makes the commands that write the imported devices. Usually, one command imports all
-    /// devices. If a node runs an old version without the import command, each device needs several
-    /// commands.
+    /// Builds the commands that store the imported devices. Usually, one command imports all
+    /// devices. The `ImportDevices` command requires a minimum feature level. If the cluster's
+    /// feature level is too low, each device is written with several separate Raft commands.
     fn import_commands(&self, devices: Vec<ImportedDevice>) -> Vec<Command> {
         let state = self.view.state;
         if state.feature_level() >= IMPORT_LEVEL {
@@ -148,9 +147,9 @@ impl Desk<'_> {
         let (is_pending, f_cnt_down) = (given.item.is_pending, given.item.f_cnt_down);
         let since: WallTime = given.sent_at.unwrap_or(self.view.now.wall);
         let mut item = self.item_of_wire(given.item)?;
-        // The device's previous server has already sent this downlink. A sent downlink stays in the
-        // queue only until the device acknowledges it. The imported downlink therefore waits for an
-        // ACK, even if `confirmed` is not set.
+        // The device's previous server has already sent this downlink. A downlink stays queued
+        // after transmission only while it awaits the device's ACK. A pending downlink must
+        // therefore be awaiting an ACK, so there is no need to check its `confirmed` flag.
         if is_pending {
             item.state = ItemState::AwaitsAck { f_cnt_down, since };
         }
@@ -158,7 +157,7 @@ impl Desk<'_> {
     }
 }
 
-/// Imports many devices.
+/// Bulk import.
 impl Desk<'_> {
     pub(super) fn import_devices(&mut self, import: DevicesImport) -> Result<Answer, ApiError> {
         let count = import.devices.len();
@@ -197,7 +196,7 @@ impl Desk<'_> {
         Answer::done(self.import_commands(wanted), Outcome::Imported(report))
     }
 
-    /// Returns the changes that the import makes for one device; `None` if there are none.
+    /// Returns the data to write for one imported device, or `None` if nothing would change.
     fn import_of(
         &mut self,
         given: wire::DeviceToImport,
@@ -240,8 +239,9 @@ impl Desk<'_> {
         Ok(Some(one))
     }
 
-    /// Makes the registration of an imported device. If the import leaves out a value, an existing
-    /// device keeps its old value, and a new device gets the default value.
+    /// Builds the complete device record to store, starting from the fields that the import
+    /// supplies. If the import omits a field, an existing device keeps its current value, and a new
+    /// device gets the default.
     fn given_over(
         &self,
         given: GivenDevice,
@@ -254,7 +254,7 @@ impl Desk<'_> {
             let fallback = old.map(|id| id.to_string()).or(Some(default.clone()));
             let fallback = fallback.filter(|text| !text.is_empty());
             match text.filter(|text| !text.is_empty()) {
-                // This server does not know the identifier, so another server has assigned it.
+                // An unknown ID is assumed to come from another server's export.
                 Some(text) if !known && fallback.is_some() => {
                     verdict.notes.push(format!("`{text}` is an id of another server: not used"));
                     fallback
@@ -263,8 +263,12 @@ impl Desk<'_> {
             }
             .unwrap_or_default()
         };
-        // The import ignores unknown identifiers, but not unknown names. An unknown name is
-        // probably a typing error, so the API later refuses the import.
+        // If this server does not know an application ID or a profile ID, assume that the ID was
+        // exported from another server, and ignore it. An existing device then keeps its current
+        // application or profile. For a new device, use the default from the import request instead
+        // of the unknown ID. An unknown name, unlike an unknown ID, is probably a typo and must not
+        // be ignored. Pass a mistyped name through unchanged, so that the user gets a "not found"
+        // error.
         let foreign = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
         let known = foreign(&given.application_id).is_none_or(|id| state.application(id).is_some());
         let application = old.map(|old| old.application_id);
@@ -302,8 +306,11 @@ impl Desk<'_> {
         }
     }
 
-    /// Lists what the import changes on an existing device. Removes unchanged keys and activations
-    /// from `one`, so that the device keeps its nonces and counters.
+    /// Lists the changes that the import would make to an existing device. If the device's root
+    /// keys are unchanged, this method removes them from the import to avoid rewriting them.
+    /// Likewise, if the import data contains the device's current LoRaWAN session, the session is
+    /// not written again. Rewriting the session would overwrite the device's current frame
+    /// counters.
     fn changes(&self, old: &Device, one: &mut ImportedDevice) -> Vec<DeviceChange> {
         let state = self.view.state;
         let new = &one.put.value;
@@ -343,8 +350,8 @@ impl Desk<'_> {
         mark("tags", old.tags != new.tags);
         mark("variables", old.variables != new.variables);
         one.keys = one.keys.take().filter(|keys| !self.has_keys(old, keys));
-        // Equal keys have equal ciphertexts here, because `seal_session` reuses the stored
-        // ciphertext.
+        // Comparing the encrypted session keys is enough, because unchanged keys keep their
+        // existing ciphertext (see `seal_session`).
         let used = |given: &DeviceSession| {
             let session = old.session.as_ref();
             session.is_some_and(|s| s.keys == given.keys && s.dev_addr == given.dev_addr)
@@ -366,7 +373,7 @@ impl Desk<'_> {
     }
 }
 
-/// Settings that apply to all devices of one import.
+/// Settings that apply to every device in a bulk import.
 struct Defaults {
     new_only: bool,
     application_id: String,

@@ -12,11 +12,10 @@ use super::ops_people::created;
 use super::search::{Search, has_tags};
 use super::wire::{self, Empty, GatewayState, List, ListQuery};
 
-/// Time between two status reports of a gateway in seconds, if its registration does not set this
-/// time.
+/// Default interval between a gateway's status reports, in seconds.
 const STATS_INTERVAL_S: u32 = 30;
-/// Maximum number of devices that one log entry deletes. A node applies a log entry of this size
-/// within milliseconds.
+/// Maximum number of devices to delete in a single Raft log entry. A node applies a log entry of
+/// this size within milliseconds.
 const DELETED_AT_ONCE: usize = 250;
 
 /// Operations on applications.
@@ -83,8 +82,8 @@ impl Desk<'_> {
         Answer::done(commands, Outcome::Empty(Empty {}))
     }
 
-    /// Makes commands that delete the devices of large applications in several steps. One large log
-    /// entry would delay the frames behind it.
+    /// Builds commands that delete the devices of large applications in batches. A single large
+    /// Raft log entry would delay the uplinks that are queued behind it.
     pub(super) fn without_devices(&self, ids: impl IntoIterator<Item = Id>) -> Vec<Command> {
         let state = self.view.state;
         let all: Vec<(Id, Vec<DevEui>)> =
@@ -171,8 +170,8 @@ impl Desk<'_> {
         Answer::one(Command::DeleteGateway(self.gateway_to_change(id)?.gateway_id))
     }
 
-    /// Returns when the gateway last sent a message, whether it is online, and the age of its last
-    /// PULL_DATA in seconds.
+    /// Returns the gateway's last-seen time, its online state, and the age of its last PULL_DATA in
+    /// seconds.
     fn life_of(&self, one: &Gateway) -> (Option<WallTime>, GatewayState, Option<f64>) {
         let Some(path) = self.view.node.gateway_path(one.gateway_id) else {
             return (None, GatewayState::NeverSeen, None);
@@ -269,9 +268,10 @@ fn location_to_wire(location: Location) -> wire::Location {
     wire::Location { latitude, longitude, altitude }
 }
 
-/// Returns a copy of the gateway `old` with the new values from `one`.
+/// Applies the fields of an API request to an existing gateway record, and returns the updated
+/// record.
 ///
-/// * Errors: a new value is outside its range.
+/// * Errors: a field of the request is out of range.
 fn gateway_of_wire(one: wire::Gateway, old: Gateway) -> Result<Gateway, ApiError> {
     check_text(&one.description, &[("tags", &one.tags), ("metadata", &one.metadata)])?;
     let wire::Location { latitude, longitude, altitude } = one.location;

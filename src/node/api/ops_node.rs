@@ -1,4 +1,5 @@
-//! Operations on the event log, the live view, the node itself, and the cluster.
+//! API operations on this node and on the cluster. This module also handles requests for the event
+//! log and for the `tern watch` feed.
 
 use std::collections::BTreeMap;
 
@@ -15,21 +16,22 @@ use super::wire::{ClusterSettings, Empty, WatchLine};
 use crate::effect::{ClusterAsk, Secret};
 use crate::{reading, rules};
 
-/// Maximum number of events on one page if the caller sets no limit.
+/// Default number of events per page.
 const EVENTS_DEFAULT: u32 = 100;
-/// Maximum number of events on one page, even if the caller asks for more.
+/// Maximum number of events per page, even if the caller requests more.
 const EVENTS_MAX: u32 = 1_000;
-/// Minimum number of characters in the passphrase of a backup. Anyone who has the backup file can
-/// try many passphrases.
+/// Minimum length of a backup passphrase, in characters. Anyone who obtains the backup file could
+/// brute-force a short passphrase.
 const PASSPHRASE_MIN: usize = 8;
 
-/// Returns the refusal of a change that an older version of Tern could not read.
+/// Returns the error for a change that has to wait until the cluster upgrade is finished. Nodes
+/// that run an older Tern version could not decode the resulting Raft log entry.
 pub(super) fn unfinished_upgrade() -> ApiError {
     ApiError::Conflict(format!("this is switched off until an upgrade is finished: {FINISH_FIRST}"))
 }
 
 impl Desk<'_> {
-    /// Returns the tenants whose events and live-view lines the caller can see.
+    /// Returns the tenants whose events and live activity the caller is allowed to see.
     fn sight(&self) -> Sight {
         if self.who.is_admin {
             return Sight::All;
@@ -45,7 +47,8 @@ impl Desk<'_> {
             "" => None,
             text => Some(self.application(text)?.id),
         };
-        // The events of a deleted device can still be read, so its DevEUI need not exist.
+        // Accept any well-formed DevEUI without looking it up, so that a deleted device's events
+        // remain readable.
         let device = match filter.dev_eui.as_str() {
             "" => None,
             text => match text.parse::<DevEui>() {
@@ -118,8 +121,8 @@ impl Desk<'_> {
         }))
     }
 
-    /// Describes the cluster. Only a global administrator can see this description, because it
-    /// contains the addresses of the nodes.
+    /// Describes the cluster. Only a global administrator can see the cluster description, because
+    /// it contains the nodes' addresses.
     pub(super) fn get_cluster(&self, ask: ClusterAsk) -> Result<Answer, ApiError> {
         if self.who.is_admin {
             return Ok(Answer::Host(ask));
@@ -127,7 +130,7 @@ impl Desk<'_> {
         Err(ApiError::PermissionDenied("this needs a global administrator".into()))
     }
 
-    /// Describes which nodes hear each other, for global administrators.
+    /// Reports which nodes can reach each other. Only global administrators can see this report.
     pub(super) fn get_partitions(&self) -> Result<Answer, ApiError> {
         if !self.who.is_admin {
             return Err(denied("a global administrator"));
@@ -175,7 +178,7 @@ impl Desk<'_> {
             let found = ShareStrategy::ALL.into_iter().find(|one| one.name() == name);
             now.share_strategy = Some(found.ok_or(unknown)?);
         }
-        // An older version of Tern stops at a log entry that it cannot read.
+        // An older version of Tern exits when it encounters a Raft log entry that it cannot decode.
         if self.view.state.feature_level() < RETURN_LEVEL {
             return Err(unfinished_upgrade());
         }
@@ -187,7 +190,7 @@ impl Desk<'_> {
         Ok(Answer::Host(ask))
     }
 
-    /// Checks a request for a backup. Only global administrators can take a backup, because it
+    /// Validates a backup request. Only global administrators can take a backup, because it
     /// contains the keys of all devices.
     pub(super) fn may_back_up(&self, passphrase: &Secret) -> Result<Answer, ApiError> {
         self.need_admin()?;

@@ -1,4 +1,4 @@
-//! Operations on tenants, on the users of a tenant, and on users.
+//! Operations on tenants, users and tenant memberships.
 
 use store::model::{PasswordHash, Tenant, TenantUser, User};
 use store::{Command, Id, Put};
@@ -14,12 +14,12 @@ use super::who::{Rights, digest};
 use super::wire::{self, Created, Empty, List, ListQuery, NewPassword};
 use crate::effect::Secret;
 
-/// Returns a placeholder for the hash of a password that the host has not hashed yet.
+/// Returns a placeholder to use until the real password hash has been computed.
 fn no_password() -> PasswordHash {
     PasswordHash::Sha256([0; 32])
 }
 
-/// Makes the answer with the identifier of a new object.
+/// Builds the response that returns a newly created object's ID.
 pub(super) fn created(id: Id) -> Outcome {
     Outcome::Created(Created { id: id.to_string() })
 }
@@ -246,8 +246,9 @@ impl Desk<'_> {
         Ok(Answer::Hash { password, then, outcome: Outcome::UserCreated(made) })
     }
 
-    /// Finds a user, if the caller can see this user. A global administrator can see all users.
-    /// Without administrator rights, a user can see only their own entry.
+    /// Looks up a user and checks that the caller is allowed to see that user. A global
+    /// administrator can see all users. A user who is not a global administrator can see only their
+    /// own account.
     fn user_to_see(&self, text: &str) -> Result<&User, ApiError> {
         let user = self.user(text)?;
         let may = self.who.is_admin || self.who.user == Some(user.id);

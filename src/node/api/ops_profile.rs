@@ -1,6 +1,6 @@
-//! Translates device profiles between the settings of ChirpStack's API and the settings of this
-//! server. The server refuses a profile that asks for an unsupported function, like class C. The
-//! server ignores settings that are not in [`wire::DeviceProfile`].
+//! Converts device profiles between ChirpStack's API format and Tern's internal format. The server
+//! rejects a profile that requires an unsupported feature, such as class C. The server ignores
+//! settings that are not in [`wire::DeviceProfile`].
 
 use clock::WallTime;
 use lorawan::Region;
@@ -14,7 +14,7 @@ use super::operation::Outcome;
 use super::ops_people::created;
 use super::wire::{self, List, ListQuery};
 
-/// Revisions of the regional parameters, with their names in ChirpStack's API.
+/// The revisions of the LoRaWAN Regional Parameters, as named in ChirpStack's API.
 const REVISIONS: [&str; 8] = [
     "A",
     "B",
@@ -26,7 +26,7 @@ const REVISIONS: [&str; 8] = [
     "RP002_1_0_5",
 ];
 
-/// Maximum length of the script of a payload codec in bytes.
+/// Maximum size of a payload codec script, in bytes.
 const SCRIPT_BYTES_MAX: usize = 64 * 1024;
 
 impl Desk<'_> {
@@ -34,8 +34,9 @@ impl Desk<'_> {
         &mut self,
         profile: wire::DeviceProfile,
     ) -> Result<Answer, ApiError> {
-        // If the call names no tenant, a global administrator creates a profile for all tenants. A
-        // user of a single tenant creates a profile for this tenant.
+        // If the request specifies no tenant and the caller is a global administrator, the profile
+        // is shared by all tenants. If the caller belongs to exactly one tenant, the profile is
+        // created in that tenant.
         let tenant_id = match profile.tenant_id.as_str() {
             "" if self.who.is_writing_admin() => None,
             text => Some(self.tenant(text)?.id),
@@ -196,9 +197,10 @@ impl Desk<'_> {
         })
     }
 
-    /// Returns the uplink channels of a device profile. The channels come from the field
-    /// `channels`, or else from the name of a region configuration like `us915_1`. If the profile
-    /// names no channels at all, the channels in the server's configuration apply.
+    /// Returns the uplink channels of a device profile. The channels come from the profile's
+    /// `channels` field, if that field is set. If `channels` is empty, the channels are derived
+    /// from the name of the region configuration, such as `us915_1`. If the profile specifies no
+    /// channels, the server's configured channels are used.
     fn channels_of_wire(
         &self,
         one: &wire::DeviceProfile,
@@ -225,8 +227,8 @@ impl Desk<'_> {
     }
 }
 
-/// Returns the profile settings that the server stores and shows, but does not use; `None` if all
-/// of them have their default values.
+/// Extracts the profile settings that the server stores and reports but never acts on. Returns
+/// `None` if all these settings are at their defaults.
 fn kept_of_wire(one: &wire::DeviceProfile) -> Result<Option<KeptSettings>, ApiError> {
     if one.payload_codec_script.len() > SCRIPT_BYTES_MAX {
         let why = format!("at most {SCRIPT_BYTES_MAX} bytes");
@@ -247,10 +249,13 @@ fn kept_of_wire(one: &wire::DeviceProfile) -> Result<Option<KeptSettings>, ApiEr
     Ok(Some(kept).filter(|kept| *kept != KeptSettings::default()))
 }
 
-/// Decides which field sets the uplink channels of a device profile. An answer of the API contains
-/// the channels twice, in `channels` and in `regionConfigId`. If a request changes only one of
-/// `channels` and `regionConfigId`, the changed field applies. If a request leaves out `channels`
-/// or `regionConfigId`, the other field applies.
+/// Resolves a conflict between the `channels` and `regionConfigId` fields in a request to update a
+/// device profile. Both fields select uplink channels. Clients often send `channels` and
+/// `regionConfigId` together, because they write back the whole profile after reading it. If the
+/// user has edited only one of `channels` and `regionConfigId`, the edited field determines the
+/// uplink channels. The other field still holds its old value and could contradict the edit, so
+/// this function clears it. There is no conflict if the request omits `channels` or
+/// `regionConfigId`.
 fn settle_channels(new: &mut wire::DeviceProfile, old: &wire::DeviceProfile) {
     if new.channels.is_empty() || new.region_config_id.is_empty() {
         return;
@@ -275,8 +280,8 @@ pub(super) fn parse_channels(text: &str, region: &Region) -> Result<ChannelSet, 
     Ok(set)
 }
 
-/// Returns the uplink channels of a region configuration of ChirpStack. For example, `us915_1`
-/// stands for the channels 8-15 and 65.
+/// Returns the uplink channels that a ChirpStack region configuration selects. For example,
+/// `us915_1` selects channels 8-15 and 65.
 fn sub_band_of(config: &str, region: &Region) -> Result<Option<String>, ApiError> {
     let config = config.to_lowercase();
     let name = region.name.to_lowercase();

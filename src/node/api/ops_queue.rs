@@ -13,8 +13,8 @@ use super::operation::Outcome;
 use super::ops_people::created;
 use super::wire::{self, QueueItems};
 
-/// Maximum length of the application payload of a downlink in bytes. No region allows a longer
-/// application payload at any data rate (N in the regional parameters).
+/// Maximum length of the application payload of a downlink in bytes. This limit is called `N` in
+/// the LoRaWAN Regional Parameters. N never exceeds 242 bytes, in any region or at any data rate.
 const DOWNLINK_BYTES_MAX: usize = 242;
 
 /// Operations on the downlink queue of a device.
@@ -35,12 +35,13 @@ impl Desk<'_> {
         Answer::done(commands, created(id))
     }
 
-    /// Makes an item of the downlink queue from the values of a call.
+    /// Validates a downlink from an API request, and converts it into a `QueueItem`.
     pub(super) fn item_of_wire(&mut self, item: wire::QueueItem) -> Result<QueueItem, ApiError> {
         let f_port = u8::try_from(item.f_port).ok().filter(|port| (1..=223).contains(port));
         let f_port = f_port
             .ok_or_else(|| ApiError::invalid("fPort", format!("1 to 223, not {}", item.f_port)))?;
-        // An empty object counts as absent, as in a downlink over MQTT.
+        // Treat an empty `object` field (`{}`) as if it were missing. Downlinks that are submitted
+        // over MQTT are handled in the same way.
         if item.object.is_some_and(|object| !object.is_null() && object != json!({})) {
             let why = "this server has no payload codecs yet: give data (base64)";
             return Err(ApiError::invalid("object", why));

@@ -1,4 +1,4 @@
-//! Operations on logins, API keys and accounts of the MQTT broker.
+//! Operations on logins, API keys and MQTT accounts.
 
 use clock::Duration;
 use store::model::{ApiKey, MqttAccount, MqttScope, PasswordHash};
@@ -16,13 +16,14 @@ use super::who::{API_KEY_PREFIX, digest, is_drawn_secret};
 use super::wire::{self, ApiKeyCreated, Empty, List, ListQuery, MqttUser, MqttUserCreated};
 use crate::effect::Secret;
 
-/// Maximum length of the user name of an MQTT account in bytes.
+/// Maximum length of an MQTT user name, in bytes.
 const MQTT_NAME_MAX: usize = 128;
 
-/// Begins the login of a user.
+/// Starts processing a login attempt.
 ///
-/// * `wait`: remaining delay of the login after too many failures.
-/// * Errors: the login has to wait, or the password is too long.
+/// * `wait`: the remaining lockout time, if the caller is rate-limited after too many failed
+///   logins.
+/// * Errors: the caller is locked out after too many failed logins, or the password is too long.
 pub(super) fn login(
     view: &View<'_>,
     wait: Option<Duration>,
@@ -62,8 +63,8 @@ impl Desk<'_> {
         Ok(self.who.login.map_or(nothing, |(hash, ends)| Answer::Logout(hash, ends)))
     }
 
-    /// Returns an error if the caller is not allowed to create, see and delete API keys of this
-    /// kind.
+    /// Returns an error unless the caller is allowed to create, list and delete API keys with the
+    /// given scope (global or one tenant).
     fn need_api_key_right(&self, is_admin: bool, tenant: Option<Id>) -> Result<(), ApiError> {
         match tenant {
             None if is_admin => self.need_admin(),
@@ -139,13 +140,17 @@ impl Desk<'_> {
         }
     }
 
-    /// Whether the caller can manage an account. With a new password, the administrator of a tenant
-    /// could use rules that reach beyond the tenant.
+    /// Returns whether the caller is allowed to manage an MQTT account. Access rules can give an
+    /// MQTT account access to other tenants' topics. If an MQTT account has access rules, only a
+    /// global administrator is allowed to manage it. Otherwise, a tenant administrator could reset
+    /// the account's password and use the account to read other tenants' messages.
     fn may_manage(&self, account: &MqttAccount) -> bool {
         self.may_rule_scope(if account.rules.is_some() { MqttScope::All } else { account.scope })
     }
 
-    /// * `by_rules`: whether the account may have no scope, because its rules say what it can do.
+    /// * `by_rules`: true if the account's permissions come from access rules. An account with
+    ///   access rules does not have to specify an application, a tenant or `all`, because the rules
+    ///   define what it can see.
     fn scope_of(&self, user: &MqttUser, by_rules: bool) -> Result<MqttScope, ApiError> {
         let given = [!user.application_id.is_empty(), !user.tenant_id.is_empty(), user.all];
         if by_rules && given == [false; 3] {

@@ -1,7 +1,7 @@
-//! Answers API calls for lists, for example of devices. The host computes the lists outside the
-//! node's main loop, so that frames do not wait for them. Each answer comes from a copy of the
-//! state at the time of the call. A copy of the state is cheap, because it shares its memory with
-//! the original.
+//! Handles API list requests, such as listing devices. The I/O layer runs list requests outside the
+//! node's main loop, so that they do not delay LoRaWAN frames. Each response is computed from a
+//! copy of the replicated state, taken when the request arrived. Copying the state is cheap,
+//! because the copy shares memory with the original.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use super::wire::{Metric, NodeInfo, NodeState, UnknownGateway};
 use crate::vault::Vault;
 
 impl Operation {
-    /// Returns whether the operation reads a list.
+    /// Returns whether the operation is a list request that runs outside the node's main loop.
     pub(super) const fn is_list(&self) -> bool {
         matches!(
             self,
@@ -39,7 +39,8 @@ impl Operation {
     }
 }
 
-/// An operation that reads a list, together with all data that the answer needs.
+/// An API request to list objects, such as devices. The struct carries all the data that is needed
+/// to compute the response outside the node's main loop.
 pub struct Question {
     who: Principal,
     operation: Operation,
@@ -58,7 +59,7 @@ impl core::fmt::Debug for Question {
 }
 
 impl Question {
-    /// Makes a question from an operation and a copy of the present state.
+    /// Bundles an API request with a copy of the current replicated state.
     pub(super) fn new(
         view: &View<'_>,
         who: Principal,
@@ -76,7 +77,7 @@ impl Question {
         Self { who, operation, settings, seed, now: view.now, state, vault, node }
     }
 
-    /// Computes the answer, which can take a long time.
+    /// Computes the response. Listing many objects can take a long time.
     pub fn answer(self) -> Result<Outcome, ApiError> {
         let Self { who, operation, settings, seed, now, state, vault, node } = self;
         let view = View { now, state: &state, vault: &vault, node: &node };
@@ -89,7 +90,7 @@ impl Question {
     }
 }
 
-/// Answers an API request of a caller with valid credentials.
+/// Handles an API request from an authenticated caller.
 pub(super) fn answer_at(desk: &mut Desk<'_>, operation: Operation) -> Result<Answer, ApiError> {
     if sabotage::planted(Bug::StaleRead) {
         let asked = format!("{operation:?}");
@@ -100,7 +101,9 @@ pub(super) fn answer_at(desk: &mut Desk<'_>, operation: Operation) -> Result<Ans
     desk.answer(operation)
 }
 
-/// A copy of the node's local data, made for one question.
+/// A snapshot of the node's status (such as booting or ready) and its gateway connections. A
+/// request that lists objects runs outside the node's main loop, so it cannot read the node's live
+/// data.
 struct Heard {
     state: NodeState,
     paths: BTreeMap<GatewayEui, GatewayPath>,

@@ -1,5 +1,6 @@
-//! Reads the event log for one reader. The host reads the event log in parts and outside the node's
-//! main loop. A filter can skip millions of rows before one matches.
+//! Scans the event log on behalf of an API client. The I/O layer scans the event log in batches,
+//! outside the node's main loop. A filtered scan might have to skip millions of rows before it
+//! finds a match.
 
 use store::EventRow;
 
@@ -7,30 +8,33 @@ use super::feed::{Reader, item};
 use super::wire::EventItem;
 use crate::lacking::Lacking;
 
-/// Number of event log rows that the host reads for one reader before it serves the next reader.
+/// Number of event log rows to scan for one API client before serving the next client.
 const ROWS_PER_PART: usize = 5_000;
 
-/// The host's progress in reading one part of the event log.
+/// The status of an event log scan: running, paused or complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// The host must read more rows.
+    /// The I/O layer should keep reading rows from the event log.
     Reading,
-    /// The host pauses: it has read enough rows, or the next row is missing on this node.
+    /// The scan has stopped before the end of the event log. The scan pauses after it finds
+    /// matching events, so that the client receives them without delay. The scan also pauses after
+    /// each batch of rows. A gap in this node's copy of the event log pauses the scan too.
     Pause,
-    /// The host has reached the end of the event log.
+    /// The scan has reached the end of the event log.
     End,
 }
 
-/// One part of the event log, which the host reads for one reader.
+/// The state of a search through the event log for one API client. The I/O layer uses a `Scan` to
+/// read one batch of rows.
 #[derive(Debug)]
 pub struct Scan {
     pub(super) reader: Reader,
-    /// The matching events in this part of the event log, in the format of the API.
+    /// The matching events in this batch, in the API's format.
     pub(super) events: Vec<EventItem>,
     pub(super) progress: Progress,
-    /// Sequence number of the first row in this part of the event log.
+    /// Sequence number of the first row in this batch.
     pub(super) began: u64,
-    /// The rows of the event log that were missing on this node when the read began.
+    /// Records which event log rows were absent from this node at the start of this batch.
     pub(super) lacking: Lacking,
     rows: usize,
 }
@@ -41,14 +45,16 @@ impl Scan {
         Self { reader, events: Vec::new(), progress: Progress::Reading, began, lacking, rows: 0 }
     }
 
-    /// Returns the sequence number of the next row to read, and the maximum number of rows; `None`
-    /// if this part is complete. The host sends a complete `Scan` back to the node.
+    /// Returns the sequence number of the next row to read and the maximum number of rows to fetch.
+    /// Returns `None` when the I/O layer should stop reading the event log. When reading stops, the
+    /// I/O layer passes this struct back to the node, with the events that were found.
     pub fn next(&self) -> Option<(u64, usize)> {
         let reads = self.progress == Progress::Reading;
         reads.then_some((self.reader.from, self.reader.limit))
     }
 
-    /// Examines the rows that the host has read, in the order of their sequence numbers.
+    /// Takes rows that the I/O layer has read from the event log, and keeps the events that match
+    /// the client's filters. The rows must be in sequence number order.
     pub fn take(&mut self, rows: &[EventRow]) {
         for row in rows {
             if row.sequence < self.reader.from {

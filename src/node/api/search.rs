@@ -1,35 +1,35 @@
-//! Searches for a text in names and identifiers. Upper and lower case are equal in a search.
+//! Substring search in names and EUIs. The search is case-insensitive.
 
 use super::wire::Tags;
 
-/// A search text, which is prepared once and then compared with many names.
+/// A search string, preprocessed so that it can be matched against many names.
 pub(super) struct Search {
-    /// The search text in lower case. An empty text matches every name.
+    /// The search string in lower case. An empty string matches every name.
     text: String,
-    /// The hexadecimal digits of the search text, if the text can be a part of an identifier.
+    /// The hex digits of the search string, if the string looks like part of an EUI.
     digits: Option<String>,
 }
 
 impl Search {
-    /// Prepares a search text that a user has typed.
+    /// Preprocesses a search string that a user has typed.
     pub(super) fn new(text: &str) -> Self {
         let text = text.trim().to_lowercase();
         let digits = digits_of(&text);
         Self { text, digits }
     }
 
-    /// Returns whether the search text is empty. An empty text matches everything.
+    /// Returns whether the search string is empty. An empty string matches everything.
     pub(super) fn is_empty(&self) -> bool {
         self.text.is_empty()
     }
 
-    /// Returns whether the name or the identifier contains the search text. In `eui`, the most
-    /// significant byte is first.
+    /// Returns whether the name or the EUI contains the search string. `eui` is in big-endian byte
+    /// order.
     pub(super) fn finds(&self, name: &str, eui: [u8; 8]) -> bool {
         self.is_empty() || self.is_in(name) || self.is_in_eui(eui)
     }
 
-    /// Returns whether a name contains the search text.
+    /// Returns whether a name contains the search string.
     pub(super) fn is_in(&self, name: &str) -> bool {
         if !name.is_ascii() {
             return name.to_lowercase().contains(&self.text);
@@ -50,14 +50,15 @@ impl Search {
     }
 }
 
-/// Returns whether `tags` contains each of the wanted tags with the wanted value.
+/// Returns whether `tags` contains every key-value pair in `wanted`.
 pub(super) fn has_tags(tags: &Tags, wanted: &Tags) -> bool {
     wanted.iter().all(|(name, value)| tags.get(name) == Some(value))
 }
 
-/// Returns the hexadecimal digits of a search text, if the text can be a part of an identifier. The
-/// digits can be written together, or as pairs with `:` or `-` between them. A text with only two
-/// pairs of digits, like `b3:d5`, can also be a part of a name, so its digits are ignored.
+/// Extracts the hex digits of a search string, if the string looks like part of an EUI. The digits
+/// can be contiguous, or grouped in pairs separated by `:` or `-`. A search string with separators
+/// must contain at least three pairs of hex digits, as in `70:b3:d5`. A string as short as `b3:d5`
+/// might be part of a name rather than an EUI.
 fn digits_of(text: &str) -> Option<String> {
     let is_hex = |part: &str| part.bytes().all(|byte| byte.is_ascii_hexdigit());
     if !text.is_empty() && is_hex(text) {

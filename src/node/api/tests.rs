@@ -1,4 +1,5 @@
-//! Tests the API with calls and their effects. The tests apply proposed commands to a real
+//! Tests the API without a running node. The test fixture stands in for the I/O layer, for example
+//! by hashing passwords and reading the event log. The tests apply proposed commands to a real
 //! replicated state.
 
 use std::collections::VecDeque;
@@ -18,7 +19,7 @@ mod feeds;
 mod import;
 mod roles;
 
-/// A simulated node that has received messages from exactly one gateway.
+/// A mock node that has received messages from exactly one gateway.
 struct Quiet {
     state: wire::NodeState,
 }
@@ -46,7 +47,8 @@ impl NodeView for Quiet {
     }
 }
 
-/// An API and the state on which it works. The clock advances only when the test changes it.
+/// The test fixture: an `Api` instance and the replicated state behind it. The fixture's clock
+/// advances only when a test sets it.
 struct World {
     api: Api,
     state: State,
@@ -56,7 +58,7 @@ struct World {
     seconds: u64,
     calls: u64,
     rows: Vec<EventRow>,
-    /// The error with which all proposals to the log fail; `None` if the log accepts all proposals.
+    /// If set, every Raft proposal fails with this error.
     fail: Option<ProposalError>,
     answers: VecDeque<(CallId, Result<Outcome, ApiError>)>,
 }
@@ -138,7 +140,7 @@ impl World {
         }
     }
 
-    /// Gives the API an input, and then carries out the effects that the API returns.
+    /// Passes an input to the API, and then performs any I/O that the API asks for.
     fn with(&mut self, input: impl FnOnce(&mut Api, &View<'_>)) {
         let now = self.now();
         let view = View { now, state: &self.state, vault: &self.vault, node: &self.node };
@@ -181,7 +183,7 @@ impl World {
         }
     }
 
-    /// Begins a call of the API without waiting for its answer.
+    /// Starts an API call without waiting for the response.
     fn begin(&mut self, credentials: &Credentials, operation: Operation) -> CallId {
         self.calls += 1;
         let call = CallId(self.calls);
@@ -199,8 +201,8 @@ impl World {
         self.answer(call).expect("this call is answered at once")
     }
 
-    /// Makes a call over the local socket and returns the JSON of the answer. The test fails if the
-    /// call fails.
+    /// Calls the API with the credentials of the local socket, and converts the response to JSON.
+    /// The test fails if the call fails.
     fn ok(&mut self, operation: Operation) -> serde_json::Value {
         json(self.call(&Credentials::Local, operation))
     }

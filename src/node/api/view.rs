@@ -1,29 +1,29 @@
-//! The node's local data that the API reads. The trait in this module lets the API read the node's
-//! data without a copy.
+//! Lets the API read this node's local, unreplicated data, such as its metrics. The trait in this
+//! module lets the API read the node's data without copying it.
 
 use clock::WallTime;
 use lorawan::GatewayEui;
 
 use super::wire::{Metric, NodeInfo, NodeState, PartitionInfo, UnknownGateway};
 
-/// When a gateway last sent messages to the cluster, as far as this node knows.
+/// This node's record of when the cluster last received messages from a gateway.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GatewayPath {
-    /// When a node last received a message from the gateway.
+    /// The last time that any node received a message from the gateway.
     pub last_seen_at: WallTime,
-    /// Time since the last message from the gateway in milliseconds.
+    /// Milliseconds since the gateway's last message.
     pub age_ms: u64,
-    /// Time since the last PULL_DATA of the gateway in milliseconds; `None` if no downlink can
-    /// reach the gateway.
+    /// Milliseconds since the gateway's last PULL_DATA, or `None` if there is no downlink path to
+    /// the gateway.
     pub pull_age_ms: Option<u64>,
 }
 
 impl GatewayPath {
-    /// Returns whether the gateway is online: a node has received a message from it within two of
-    /// its reporting intervals.
+    /// Returns whether the gateway is online, meaning that its last message is at most two
+    /// reporting intervals old.
     ///
-    /// * `stats_interval_s`: the time between two status reports of the gateway, in seconds. An
-    ///   interval below 10 s counts as 10 s.
+    /// * `stats_interval_s`: the interval between the gateway's status reports, in seconds. An
+    ///   interval shorter than 10 s is treated as 10 s.
     pub fn is_online(&self, stats_interval_s: u32) -> bool {
         self.age_ms <= u64::from(stats_interval_s.max(10)) * 2 * 1_000
     }
@@ -31,19 +31,20 @@ impl GatewayPath {
 
 /// The node's local state, which is not replicated.
 pub trait NodeView {
-    /// Returns when a gateway last sent a message to any node; `None` if no such message is known.
+    /// Returns the time of a gateway's most recent message to any node, or `None` if no message
+    /// from the gateway is known.
     fn gateway_path(&self, id: GatewayEui) -> Option<GatewayPath>;
     /// Returns the gateways that send messages to this node but are not registered. The length of
     /// this list is limited.
     fn unknown_gateways(&self) -> Vec<UnknownGateway>;
     /// Returns the node's state.
     fn state(&self) -> NodeState;
-    /// Returns whether the process is about to end.
+    /// Returns whether the process is shutting down.
     fn is_ending(&self) -> bool {
         false
     }
-    /// Returns the identity and the state of the node. The API itself sets the fields `state`,
-    /// `applied`, `events` and `counts`.
+    /// Returns the identity and the state of the node. The API fills in the `state`, `applied`,
+    /// `events` and `counts` fields afterwards.
     fn info(&self) -> NodeInfo;
     /// Returns the node's metrics.
     fn metrics(&self) -> Vec<Metric>;
@@ -51,7 +52,8 @@ pub trait NodeView {
     fn partitions(&self) -> PartitionInfo {
         PartitionInfo::default()
     }
-    /// Returns the rules by which the leader cleans members.
+    /// Returns the settings for `cluster.autoclean`. The autoclean settings determine how long a
+    /// member can be unreachable before the cluster stops waiting for it (status `cleaned`).
     fn clean_rules(&self) -> cluster::autoclean::Rules {
         cluster::autoclean::Rules::default()
     }

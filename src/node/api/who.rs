@@ -1,6 +1,6 @@
-//! Identifies callers and decides what they can do. The roles are global administrator, tenant
-//! administrator, device administrator, gateway administrator and reader. A read-only API key can
-//! read everything that its role can read.
+//! Authenticates API callers and determines their permissions. The roles are global administrator,
+//! tenant administrator, device administrator, gateway administrator and reader. A read-only API
+//! key can read everything that its role permits, except device keys.
 
 use clock::{Now, WallTime};
 use sha2::{Digest as _, Sha256};
@@ -12,7 +12,7 @@ use super::login::{Login, Logins};
 use super::operation::Credentials;
 use crate::vault::Vault;
 
-/// The text with which every API key begins. An API key has the form `tk_<id>_<secret>`.
+/// The prefix of every API key. An API key has the form `tk_<id>_<secret>`.
 pub(super) const API_KEY_PREFIX: &str = "tk_";
 
 /// The identity and rights of a caller.
@@ -20,37 +20,37 @@ pub(super) const API_KEY_PREFIX: &str = "tk_";
 pub(super) struct Principal {
     /// Whether the caller is a global administrator.
     pub(super) is_admin: bool,
-    /// Whether the caller can only read, and cannot see keys.
+    /// Whether the caller has read-only access. A read-only caller cannot see device keys.
     pub(super) is_read_only: bool,
-    /// The user who makes the call; `None` if the caller is not a user.
+    /// The calling user, or `None` if the caller is not a user.
     pub(super) user: Option<Id>,
-    /// The tenant that the caller's API key administers; `None` for any other caller.
+    /// If the caller authenticated with a tenant's API key, this is the ID of that tenant.
     pub(super) key_tenant: Option<Id>,
-    /// The hash of the caller's login token, and the time at which the login ends; `None` if the
-    /// caller uses no login token.
+    /// The hash and expiry time of the caller's login token, or `None` if the caller is not using a
+    /// login token.
     pub(super) login: Option<([u8; 32], WallTime)>,
 }
 
-/// What a caller can do in one tenant.
+/// A caller's permissions in one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Rights {
     /// The caller can see the tenant.
     pub(super) read: bool,
     /// The caller can change the users, API keys and MQTT accounts of the tenant.
     pub(super) admin: bool,
-    /// The caller can change applications, device profiles and devices, and can see keys.
+    /// The caller can change applications, device profiles and devices, and can see device keys.
     pub(super) devices: bool,
-    /// The caller can change gateways.
+    /// The caller can create, edit and delete gateways.
     pub(super) gateways: bool,
 }
 
 impl Principal {
-    /// Returns the identity of callers on the local socket: a global administrator.
+    /// Returns the principal for callers on the local socket, who have global administrator rights.
     pub(super) fn local() -> Self {
         Self { is_admin: true, ..Self::default() }
     }
 
-    /// Returns what the caller can do in `tenant`.
+    /// Returns the caller's permissions in `tenant`.
     pub(super) fn rights(&self, state: &State, tenant: Id) -> Rights {
         let write = !self.is_read_only;
         if self.is_admin || self.key_tenant == Some(tenant) {
@@ -67,20 +67,21 @@ impl Principal {
         }
     }
 
-    /// Returns whether the caller is a global administrator and can also write.
+    /// Returns whether the caller is a global administrator with write access.
     pub(super) fn is_writing_admin(&self) -> bool {
         self.is_admin && !self.is_read_only
     }
 }
 
-/// Returns the SHA-256 hash of a random secret. SHA-256 would be too weak for a password that a
-/// user has chosen.
+/// Returns the SHA-256 hash of a randomly generated secret. SHA-256 would be too weak for a
+/// user-chosen password.
 pub(super) fn digest(secret: &[u8]) -> [u8; 32] {
     Sha256::digest(secret).into()
 }
 
-/// Returns whether `secret` is the random secret to which `verifier` belongs. Always returns false
-/// for a password that a user has chosen.
+/// Checks a server-generated secret against its stored SHA-256 hash. This function cannot check
+/// user-chosen passwords, which are stored as slow password hashes (PHC strings). If `verifier` is
+/// a PHC string, the function always returns `false`.
 pub(super) fn is_drawn_secret(verifier: &PasswordHash, secret: &[u8]) -> bool {
     match verifier {
         PasswordHash::Sha256(expected) => *expected == digest(secret),
@@ -88,7 +89,7 @@ pub(super) fn is_drawn_secret(verifier: &PasswordHash, secret: &[u8]) -> bool {
     }
 }
 
-/// Identifies a caller; `None` if the call has no credentials.
+/// Authenticates a caller. Returns `None` if the call has no credentials.
 ///
 /// * Errors: [`ApiError::Unauthenticated`] if the token is unknown or has expired.
 pub(super) fn identify(

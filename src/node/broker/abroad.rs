@@ -1,5 +1,6 @@
-//! The broker's part in the cluster: sends messages to the nodes that have subscribers, delivers
-//! the messages of other nodes, and ends a connection whose client has connected elsewhere.
+//! The broker's cluster logic. The broker forwards MQTT messages to nodes that have subscribers,
+//! and delivers messages forwarded by other nodes. The broker also closes a client's old connection
+//! when the client reconnects to another node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,17 +20,19 @@ use crate::effect::Effect;
 use crate::input::StreamId;
 use crate::peers::PeerMessage;
 
-/// Longest time that a message of another node waits until this node has applied the log.
+/// Maximum time that a forwarded MQTT message waits for this node to catch up on the Raft log.
 const EARLY_LASTS: Duration = Duration::from_secs(1);
-/// Maximum number of messages of other nodes that wait until this node has applied the log.
+/// Maximum number of forwarded MQTT messages that this node buffers while it catches up on the Raft
+/// log.
 const EARLY_MAX: usize = 1_000;
-/// Number of the newest retained messages whose request ids a node remembers.
+/// Maximum number of request IDs in `retained_by`. That list identifies the most recent Raft
+/// proposals that stored a retained message.
 const RETAINED_BY_MAX: usize = 256;
 
-/// A message of another node that this node has not delivered yet.
+/// An MQTT message that was forwarded by another node and has not been delivered yet.
 #[derive(Debug)]
 pub(super) struct Early {
-    /// Time at which the message is delivered at the latest.
+    /// The deadline for delivering the message.
     pub(super) until: Instant,
     after: u64,
     behind: Option<RequestId>,
@@ -39,7 +42,7 @@ pub(super) struct Early {
 }
 
 impl Broker {
-    /// Follows a change in the list of members.
+    /// Updates the broker's set of peers after the cluster membership has changed.
     pub fn handle_members(&mut self, view: BrokerView<'_>) {
         let others = view.state.live_members().filter(|(id, _)| *id != self.config.node);
         let able = others.filter(|(_, one)| one.feature_level >= BROKER_LEVEL);
@@ -48,13 +51,13 @@ impl Broker {
         self.relay.set_peers(&peers, || self.rng.next_u64());
     }
 
-    /// Records that the link to another node works, or has failed.
+    /// Records that the link to another node has come up or gone down.
     pub fn handle_line(&mut self, view: BrokerView<'_>, node: NodeId, up: bool) {
         self.relay.handle_line(view.now.instant, node, up);
         self.release_answers(view);
     }
 
-    /// Handles a letter of another node's broker.
+    /// Handles a protocol message (`Letter`) from the broker on another node.
     pub(crate) fn handle_letter(&mut self, view: BrokerView<'_>, from: NodeId, letter: Letter) {
         let now = view.now.instant;
         match letter {
@@ -88,8 +91,9 @@ impl Broker {
         }
     }
 
-    /// Sends everything that waits for other nodes. Call this after each input, so that one letter
-    /// carries all messages of the input.
+    /// Sends all pending broker traffic to the other nodes. Call this each time the broker has
+    /// finished handling a packet, a timeout or any other input. The resulting messages are then
+    /// sent in one batch.
     pub fn tell_peers(&mut self, view: BrokerView<'_>) {
         self.deliver_early(view, view.state.applied_index());
         self.relay.work(view.now.instant, &self.routes);
@@ -105,7 +109,7 @@ impl Broker {
         self.send_abroad(view, message);
     }
 
-    /// Sends a message to the other nodes that have subscribers.
+    /// Forwards a message to the other nodes that have matching subscribers.
     pub(super) fn send_abroad(&mut self, view: BrokerView<'_>, message: &Message) {
         if !self.relay.is_alone() {
             let nodes = self.relay.wanting(view.now.instant, &message.topic);
@@ -113,7 +117,8 @@ impl Broker {
         }
     }
 
-    /// Sends a message to other nodes. The publisher's acknowledgement waits for them.
+    /// Forwards a message to other nodes. The broker does not acknowledge the message to its
+    /// publisher until the nodes in `to` have confirmed receipt.
     ///
     /// * `member`: see [`Forwarded::member`].
     pub(super) fn forward(
@@ -158,26 +163,36 @@ impl Broker {
             until: view.now.instant + EARLY_LASTS,
             after,
             behind: behind.filter(|request| !self.retained_by.contains(request)),
-            // The sender's clock may run faster than this node's clock.
+            // If the sending node's clock runs fast, that node overestimates the message's age.
+            // Subtract 1/32 of the reported age as a margin for clock drift.
             source: Source::Forwarded(view.now.instant.saturating_sub(age - age / 32)),
             member,
             message: Arc::new(Message { expires_at, ..message }),
         });
     }
 
-    /// Delivers the messages of other nodes that have waited for this retained message.
+    /// Called when a retained message has been committed. Retained messages travel through the Raft
+    /// log, while ordinary messages are forwarded directly and can arrive sooner. To keep each
+    /// topic in order, the broker buffers a forwarded message until all earlier retained messages
+    /// are committed. `request` identifies the proposal that was just committed. This method
+    /// releases the forwarded messages that were waiting for that proposal.
     pub(super) fn follow_retained(&mut self, view: BrokerView<'_>, request: RequestId) {
         self.retained_by.truncate(RETAINED_BY_MAX - 1);
         self.retained_by.push_front(request);
         for early in &mut self.early {
             early.behind.take_if(|behind| *behind == request);
         }
-        // The current log entry can contain further retained messages.
+        // One Raft log entry can hold several retained messages, and the broker might not have
+        // delivered all of them yet. Pass the index of the previous entry, so that forwarded
+        // messages keep waiting for the rest of the current entry's retained messages.
         self.deliver_early(view, view.state.applied_index().saturating_sub(1));
     }
 
-    /// Delivers the messages of other nodes that wait for nothing behind the log index `applied`.
-    /// The messages of one topic keep their order.
+    /// Delivers the buffered messages from other nodes. A forwarded message must not overtake a
+    /// message that went through the Raft log. Each forwarded message therefore carries a Raft log
+    /// index, and stays buffered until this node has applied that index. The wait ends early if the
+    /// message's deadline passes, the buffer is full, or there is no quorum. `applied` is the index
+    /// of the last entry applied so far. Messages on the same topic stay in order.
     fn deliver_early(&mut self, view: BrokerView<'_>, applied: u64) {
         let mut blocked = BTreeSet::new();
         for left in (0..self.early.len()).rev() {
@@ -196,7 +211,8 @@ impl Broker {
         }
     }
 
-    /// Returns the stamp for a new connection of the client with this session name.
+    /// Generates a timestamp for a client's new connection, using the broker's logical clock. If
+    /// the client is connected to two nodes, these timestamps determine which connection is newer.
     pub(super) fn stamp(&mut self, view: BrokerView<'_>, name: &str) -> Stamp {
         let wall = u64::try_from(view.now.wall.unix_micros()).unwrap_or(0);
         let will = view.state.will(name).map_or(0, |will| will.stamp.count);
@@ -204,7 +220,7 @@ impl Broker {
         Stamp { count: self.relay.clock, node: self.config.node }
     }
 
-    /// Tells the other nodes that a client is connected to this node.
+    /// Notifies the other nodes that a client is connected to this node.
     pub(super) fn claim(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get(&stream) else { return };
         let Some(identity) = &client.identity else { return };
@@ -222,7 +238,10 @@ impl Broker {
     ) {
         self.relay.clock = self.relay.clock.max(stamp.count);
         if persistent && view.state.client_session(name).is_none() {
-            // The name of a session that the log refuses stays in the set.
+            // `self.opening` lists the clients whose new persistent session is not committed yet. A
+            // client is normally removed from `self.opening` when its session is committed. If the
+            // cluster refuses to create the session, the client stays in `self.opening`. To avoid a
+            // memory leak, clear the whole set when it is full.
             if self.opening.len() >= CLIENT_SESSIONS_MAX {
                 self.opening.clear();
             }
@@ -230,8 +249,10 @@ impl Broker {
         }
         let Some(stream) = self.names.get(name).copied() else { return };
         let Some(client) = self.clients.get(&stream) else { return };
-        // The log decides which of two persistent connections stays. Comparing their time stamps
-        // here could close the connection that the log keeps.
+        // The same client is connected both here and on another node. If both connections request a
+        // persistent session, the replicated state machine picks the winner. Return early, because
+        // the timestamp comparison below might pick a different winner and close the wrong
+        // connection.
         if persistent && client.persistent || sabotage::planted(Bug::TakeOverUnheard) {
             return;
         }

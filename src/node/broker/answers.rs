@@ -1,7 +1,9 @@
-//! Holds back the answers to a client until the other nodes have confirmed.
+//! Holds back MQTT acknowledgements. When a client publishes, subscribes or unsubscribes, the
+//! broker waits for the other nodes to confirm the operation before acknowledging it.
 //!
-//! After a SUBACK, every node that answers knows the route. After a PUBACK or PUBREC, every such
-//! node with a subscriber has the message, so the death of this node cannot lose it.
+//! By the time a client receives a SUBACK, every responsive node has a route for the new
+//! subscription. By the time a client receives a PUBACK or PUBREC, the message has reached every
+//! responsive node that has a subscriber. A crash of this node therefore cannot lose the message.
 
 use clock::{Duration, Instant};
 use mqtt::Packet;
@@ -12,23 +14,29 @@ use super::subscribe::WantsRetained;
 use super::{Broker, BrokerView};
 use crate::input::StreamId;
 
-/// Longest time that a SUBACK waits for the other nodes.
+/// A SUBACK is delayed until the other nodes confirm the new subscription. This constant is the
+/// maximum delay.
 const SUBACK_WAITS: Duration = Duration::from_secs(1);
-/// The broker reads nothing from a client while this many answers wait for it.
+/// The broker stops reading from a client while this many acknowledgements to that client are
+/// pending.
 pub(super) const ANSWERS_MAX: usize = 256;
 
-/// An answer that waits for other nodes.
+/// An acknowledgement that has not been sent to the MQTT client yet. The broker first waits for the
+/// other nodes to confirm the client's publish, subscribe or unsubscribe operation.
 #[derive(Debug)]
 pub(crate) struct Answer {
     packet: Packet,
     tickets: Tickets,
-    /// Time limit of a SUBACK or UNSUBACK; `None` for the answer to a message.
+    /// The deadline for sending a SUBACK or UNSUBACK. PUBACK and PUBREC packets have no deadline,
+    /// so this is `None` for them.
     pub(super) until: Option<Instant>,
     retained: Vec<WantsRetained>,
 }
 
 impl Broker {
-    /// Sends a PUBACK or PUBREC when the client's messages so far have reached the other nodes.
+    /// Sends a PUBACK or PUBREC as soon as all destination nodes have received the published
+    /// message. The acknowledgement also waits until the client's earlier messages have reached
+    /// their destination nodes.
     pub(super) fn answer_publish(
         &mut self,
         view: BrokerView<'_>,
@@ -40,8 +48,8 @@ impl Broker {
         self.hold(view, stream, Answer { packet, tickets, until: None, retained: Vec::new() });
     }
 
-    /// Sends a SUBACK or UNSUBACK when the other nodes know this node's routes. The retained
-    /// messages follow it.
+    /// Sends a SUBACK or UNSUBACK as soon as the other nodes have received this node's latest
+    /// subscription changes. Matching retained messages are sent right after the SUBACK.
     pub(super) fn answer_subscribe(
         &mut self,
         view: BrokerView<'_>,
@@ -71,7 +79,11 @@ impl Broker {
         self.send_retained(view, stream, &answer.retained);
     }
 
-    /// Sends the answers that need not wait any longer. Answers of one kind keep their order.
+    /// Sends the delayed acknowledgements that are ready. An acknowledgement is ready when the
+    /// other nodes have confirmed receipt of the client's message or subscription change. If a
+    /// SUBACK or UNSUBACK reaches its deadline, the broker stops waiting for the other nodes and
+    /// sends it anyway. PUBACKs and PUBRECs keep their order, and SUBACKs and UNSUBACKs keep
+    /// theirs, but neither group waits for the other.
     pub(super) fn release_answers(&mut self, view: BrokerView<'_>) {
         let now = view.now.instant;
         for stream in self.answering.iter().copied().collect::<Vec<_>>() {

@@ -1,11 +1,13 @@
-//! Delivers events that clients have missed because this node has installed a snapshot. The
-//! snapshot gives the node a new state. The node has not applied the log entries that led to the
-//! new state, so it has not seen their events.
+//! Lets MQTT clients catch up on events after this node has installed a Raft snapshot. A snapshot
+//! replaces the node's state. The node never applies the log entries that the snapshot covers, so
+//! its MQTT clients miss the events from those entries.
 //!
-//! Connected clients get the missed events from the event log: in order, once, and before newer
-//! events. While clients wait for missed events, newer events stay on the disk and use no memory.
-//! If the row of an event is not on this node's disk yet, clients wait for it only for a limited
-//! time. A client gets no events that are older than its connection.
+//! The broker reads the missed events from the event log. Connected clients receive the missed
+//! events in order, without duplicates, and before any newer events. While clients are catching up,
+//! newer events stay on disk instead of being buffered in memory. If an event is not on this node's
+//! disk, the node must fetch it from another node before delivering it. If the event does not
+//! arrive within a time limit, the broker skips it. A client receives only events that occurred
+//! after it connected.
 
 use std::sync::Arc;
 
@@ -21,18 +23,21 @@ use crate::effect::Effect;
 use crate::input::{StreamId, Token};
 use crate::lacking::Lacking;
 
-/// How long newer events wait for an older event that is not on this node's disk yet.
+/// How long to hold back newer events while an older event is missing from this node's disk.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two batches of missed events, in which the node can do other work.
+/// While clients catch up on missed events, the broker pauses this long between batches so that the
+/// node can do other work.
 const LOT_PAUSE: Duration = Duration::from_millis(1);
-/// Pause before the broker tries again to deliver the next batch, if a client reads slowly.
+/// The interval at which the broker checks whether slow clients can accept another batch of events.
 const SLOW_PAUSE: Duration = Duration::from_millis(20);
-/// Longest time for which a batch of missed events waits for clients that read slowly.
+/// The broker waits at most this long for slow clients before it delivers the next batch of missed
+/// events.
 const SLOW_MAX: Duration = Duration::from_secs(1);
-/// Pause before the broker again reads a row that should be on the node's disk.
+/// Delay before retrying the read of an event log row that should be on the node's disk.
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
-/// The progress in delivering missed events to the connected clients.
+/// The broker's progress in delivering the events that its MQTT clients have missed. A node misses
+/// events when it installs a Raft snapshot instead of applying each log entry.
 #[derive(Debug)]
 pub(super) struct Backlog {
     /// Sequence number of the next missed event to deliver.
@@ -51,9 +56,12 @@ impl Backlog {
 }
 
 impl Broker {
-    /// Brings all connected clients up to date after a snapshot has replaced the state.
+    /// Called after this node has installed a Raft snapshot. This method disconnects a client if
+    /// the client's account has changed, or if another connection has taken over its session.
+    /// Clients have missed the events that the snapshot covers, so this method also starts
+    /// delivering those events from the event log.
     ///
-    /// * `before`: sequence number of the first event that happened after the old state.
+    /// * `before`: the value of `next_event()` just before the snapshot was installed.
     pub fn handle_restored(&mut self, view: BrokerView<'_>, before: u64) {
         self.remembered.clear();
         let now = view.now.instant;
@@ -76,9 +84,10 @@ impl Broker {
         self.catch_up(view);
     }
 
-    /// Brings one client up to date after a snapshot. The broker disconnects the client if its
-    /// account has changed or its session now belongs to another connection. If neither is the
-    /// case, the broker loads messages from the client's queue.
+    /// Checks that a client's connection is still valid after this node has installed a Raft
+    /// snapshot. The broker disconnects the client if its account has changed or its session now
+    /// belongs to another connection. If the client stays connected and has a persistent session,
+    /// the broker loads its queued messages.
     fn check_client(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get(&stream) else { return };
         let (Some(identity), Phase::Open) = (&client.identity, &client.phase) else { return };
@@ -99,14 +108,15 @@ impl Broker {
         }
     }
 
-    /// Records which rows of the event log are not on this node's disk.
+    /// Records which event log rows are missing from this node's disk.
     pub(crate) fn handle_lacking(&mut self, view: BrokerView<'_>, lacking: Lacking) {
         self.lacking = lacking;
         self.feed_starved(view);
         self.catch_up(view);
     }
 
-    /// Tries again to load the client queues that wait for a missing row of the event log.
+    /// Retries delivery to clients that are blocked by a missing event. A client's queue holds only
+    /// references to events, and a referenced event might not be on this node's disk yet.
     pub(super) fn feed_starved(&mut self, view: BrokerView<'_>) {
         self.starved_again_at = None;
         for stream in core::mem::take(&mut self.starved) {
@@ -118,8 +128,8 @@ impl Broker {
         }
     }
 
-    /// Handles a queued event that is missing on this node's disk. The missing event row might
-    /// arrive later, or it might be lost.
+    /// Handles the case where an event in a client's queue is missing from this node's disk. Either
+    /// this node has not yet fetched the event from another node, or the event is permanently lost.
     pub(super) fn row_missing(
         &mut self,
         view: BrokerView<'_>,
@@ -139,21 +149,22 @@ impl Broker {
         self.starved_again_at.get_or_insert(view.now.instant + AGAIN_AFTER);
     }
 
-    /// Returns when the broker must look again for a missing row, or deliver the next batch of
-    /// missed events.
+    /// Returns the time at which the broker next tries to deliver events that its clients have
+    /// missed. If a client's queued event was missing from disk, this deadline also triggers the
+    /// next attempt to read that event.
     pub(super) fn backlog_deadline(&self) -> Option<Instant> {
         let backlog = self.backlog.as_ref().filter(|backlog| backlog.reading.is_none());
         let backlog = backlog.map(|one| one.resume_at.unwrap_or(one.patient_until));
         backlog.into_iter().chain(self.starved_again_at).min()
     }
 
-    /// Returns the number of events whose rows were lost since the last call.
+    /// Returns how many lost events the broker has detected since the previous call.
     pub fn take_events_missed(&mut self) -> u64 {
         core::mem::take(&mut self.events_missed)
     }
 
-    /// Reads the next batch of missed events. After the last missed event, the broker resumes
-    /// immediate delivery of new events.
+    /// Reads the next batch of missed events. When all missed events have been delivered, the
+    /// broker goes back to delivering new events immediately.
     pub(super) fn catch_up(&mut self, view: BrokerView<'_>) {
         let now = view.now.instant;
         if self.backlog.is_none() {
@@ -203,8 +214,8 @@ impl Broker {
         }
     }
 
-    /// Handles rows of the event log that the host has read. Returns false if the broker has not
-    /// requested the rows.
+    /// Handles event log rows that the I/O layer has read from disk. Returns `false` if `token`
+    /// does not match the pending disk read that `catch_up` started.
     pub(super) fn backlog_read(
         &mut self,
         view: BrokerView<'_>,
@@ -224,8 +235,8 @@ impl Broker {
         let Some(mut next) = self.backlog.as_ref().map(|backlog| backlog.next) else { return };
         let mut any = false;
         for row in rows.filter(|row| row.sequence >= view.state.first_event()) {
-            // The row `next` is lost, because this node can no longer fetch it from another node.
-            // The host has already written a log line about the lost row.
+            // The event with sequence number `next` is lost, because it can no longer be fetched
+            // from any other node. The I/O layer has already logged the loss of this event.
             if row.sequence > next && self.lacking.gap_end(next).is_none() {
                 self.events_missed += row.sequence - next;
                 next = row.sequence;

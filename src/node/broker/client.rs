@@ -16,18 +16,19 @@ use super::subscribe::WantsRetained;
 use super::wills::LastWill;
 use crate::input::Origin;
 
-/// If the host holds this number of unsent bytes for a client, the broker gives the host no more
-/// bytes.
+/// Limit on the unsent bytes in a client's socket write buffer. At this limit, the broker stops
+/// passing more data to the I/O layer.
 pub(crate) const HANDED_OVER_MAX: usize = 64 * 1024;
 
-/// How far the login of a client has progressed.
+/// The current stage of a client's login.
 #[derive(Debug)]
 pub(crate) enum Phase {
     /// The client has not sent its CONNECT yet.
     Silent,
-    /// The password of the client is being checked.
+    /// The client's password is being verified.
     Checking(Box<Connect>),
-    /// The client waits until the log has opened its session or stored its will.
+    /// The CONNACK is delayed until the cluster commits the client's persistent session or will
+    /// message.
     Opening(Box<Connect>),
     /// The client is logged in.
     Open,
@@ -36,21 +37,22 @@ pub(crate) enum Phase {
 /// The identity of a client that has logged in.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
-    /// The client's account. A change of the account ends the connection.
+    /// The client's account. If the account is modified or deleted, the broker disconnects the
+    /// client.
     pub(crate) account: Arc<MqttAccount>,
-    /// Name of the session. The name consists of the account and the client identifier, so that no
-    /// client can take over a session of another account.
+    /// Name of the session. The session name combines the account name and the client ID, so that a
+    /// client cannot take over another account's session.
     pub(crate) name: String,
     pub(crate) stamp: Stamp,
 }
 
 impl Identity {
-    /// Returns the identifier from the client's CONNECT.
+    /// Returns the client ID from the CONNECT packet.
     pub(crate) fn client_id(&self) -> &str {
         client_id_in(&self.name, &self.account.name)
     }
 
-    /// Returns whether the client can receive a message with this topic.
+    /// Returns whether the client is allowed to receive messages on this topic.
     pub(crate) fn reads(&self, state: &State, topic: &str) -> bool {
         state.mqtt_allows(&self.account, self.client_id(), MqttAction::Subscribe, topic)
     }
@@ -68,7 +70,7 @@ pub(crate) struct Subscribed {
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(crate) peer: SocketAddr,
-    /// Index of the listener that has accepted the connection.
+    /// Index of the listener that accepted the connection.
     pub(crate) listener: u8,
     /// The name in the client's verified certificate.
     pub(crate) certified: Option<String>,
@@ -76,57 +78,70 @@ pub(crate) struct Client {
     pub(crate) connection: Connection,
     pub(crate) phase: Phase,
     pub(crate) identity: Option<Arc<Identity>>,
-    /// Whether the server has generated the client identifier.
+    /// Whether the server assigned the client ID.
     pub(crate) assigned: bool,
-    /// Whether the log contains all subscriptions of the client, and not only the shared ones.
+    /// Whether the session is persistent. For a persistent session, the cluster replicates all
+    /// subscriptions. For a non-persistent session, the cluster replicates only shared
+    /// subscriptions.
     pub(crate) persistent: bool,
-    /// The fencing number of the session in the log, if there is one. The log refuses commands with
-    /// an old fencing number.
+    /// The fencing token that identifies this connection as the owner of its replicated session.
+    /// `None` if the client has no replicated session. The state machine rejects commands with a
+    /// stale fencing token, so an old connection cannot modify the session.
     pub(crate) fence: Option<u64>,
-    /// How long the session continues after the end of this connection, in seconds.
+    /// The session expiry interval, in seconds.
     pub(crate) expiry_s: u32,
     pub(crate) session: Session<Held>,
     pub(crate) subscriptions: BTreeMap<String, Subscribed>,
     pub(crate) will: Option<Box<LastWill>>,
-    /// The confirmations of other nodes for which the client's next acknowledgement waits.
+    /// The sequence numbers of the messages that the broker has just forwarded to other nodes for
+    /// this client. Each destination node uses these sequence numbers to confirm receipt. The
+    /// client's next acknowledgement is delayed until all of these forwarded messages are
+    /// confirmed.
     pub(crate) tickets: Tickets,
-    /// Answers that wait for other nodes, oldest first.
+    /// Acknowledgements that the broker has not sent to this client yet, oldest first. An
+    /// acknowledgement stays pending until the other nodes have confirmed the corresponding
+    /// publish, subscribe or unsubscribe operation.
     pub(crate) answers: Vec<Answer>,
-    /// Changes of subscriptions that wait until the log has opened a session.
+    /// The broker postpones these subscription changes until the cluster has stored a session for
+    /// the client in the replicated state.
     pub(crate) postponed: Vec<Event>,
-    /// Whether the client is in the broker's list of clients with new bytes.
+    /// Whether the client is on the broker's list of connections that have output to flush.
     pub(crate) unflushed: bool,
     /// Number of messages that were dropped because the client read too slowly.
     pub(crate) dropped: u64,
     /// Position of the next message that the broker loads from the session's replicated queue.
     pub(crate) next_place: u64,
-    /// Sequence number of the first event after the client's login.
+    /// Sequence number of the first event that occurred after the client logged in.
     pub(crate) events_from: u64,
-    /// Whether the client's queue waits until the host has read rows of the event log.
+    /// Whether a disk read is in progress to load the events that are queued for this client.
     pub(crate) loading: bool,
-    /// Packet ids of unanswered messages that the client has sent twice.
-    pub(crate) said_again: BTreeSet<PacketId>,
-    /// Acknowledged messages that the broker must still report to the log, as positions in the
-    /// replicated queue.
-    pub(crate) taken: Vec<u64>,
-    /// Acknowledged messages that the broker has reported to the log, as positions in the
-    /// replicated queue. The log might not have removed the acknowledged messages from the queue
+    /// Packet IDs of messages that the client has retransmitted and the broker has not acknowledged
     /// yet.
+    pub(crate) said_again: BTreeSet<PacketId>,
+    /// Queue positions of messages that the client has acknowledged. The broker has not yet asked
+    /// the cluster to remove these messages from the session's queue.
+    pub(crate) taken: Vec<u64>,
+    /// The positions of acknowledged messages in the session's queue. The broker has already asked
+    /// the cluster to remove these messages from the session's queue. The cluster might not have
+    /// committed the removal yet.
     pub(crate) told: BTreeSet<u64>,
-    /// Queue positions of the QoS 2 messages between PUBREC and PUBCOMP. They stay in the queue,
-    /// because some clients hand a message on only at its PUBREL.
+    /// The queue position of each QoS 2 message that awaits a PUBCOMP, keyed by packet id. A QoS 2
+    /// message stays queued until its PUBCOMP, because some clients pass a message to the
+    /// application only when the PUBREL arrives.
     pub(crate) releasing: BTreeMap<PacketId, u64>,
-    /// The new subscriptions that have not got all their retained messages yet, by their filters.
+    /// The retained messages that the broker has yet to send for new subscriptions, keyed by topic
+    /// filter.
     pub(crate) owed: BTreeMap<String, WantsRetained>,
-    /// Time at which the broker must report the acknowledged messages in `taken` to the log.
+    /// The time at which the broker will ask the cluster to remove acknowledged messages from the
+    /// session's queue.
     pub(crate) tell_at: Option<Instant>,
-    /// Whether the broker is now handling the events of this connection.
+    /// Whether the broker is currently processing this connection's events.
     pub(crate) settling: bool,
-    /// Number of unsent bytes for this client that the host holds.
+    /// Number of bytes that the I/O layer has buffered for this client but has not sent yet.
     pub(crate) handed_over: usize,
-    /// Whether the broker has asked the host to stop reading from this connection.
+    /// Whether the broker has asked the I/O layer to stop reading from this connection.
     pub(crate) paused: bool,
-    /// Whether the broker is dropping messages to this client, because the client reads too slowly.
+    /// Whether the broker is dropping messages for this client because the client reads too slowly.
     pub(crate) not_reading: bool,
 }
 
@@ -168,13 +183,15 @@ impl Client {
         }
     }
 
-    /// Returns the name of the client's session, or an empty text if the client has not logged in
-    /// yet.
+    /// Returns the name of the client's session (`account/client ID`), or an empty string if the
+    /// client has not logged in yet.
     pub(crate) fn name(&self) -> &str {
         self.identity.as_ref().map_or("", |identity| &identity.name)
     }
 
-    /// Returns the stamp of the connection, if the client has logged in.
+    /// Returns the timestamp that the broker's logical clock assigned when the client logged in. If
+    /// the client logs in on two nodes, the timestamps determine which login is newer. Returns
+    /// `None` if the client has not logged in yet.
     pub(crate) fn stamp(&self) -> Option<Stamp> {
         self.identity.as_ref().map(|identity| identity.stamp)
     }

@@ -1,9 +1,8 @@
-//! Handles the beginning of an MQTT connection, from CONNECT to CONNACK, and the end of the
-//! connection.
+//! Handles MQTT connection setup, from CONNECT to CONNACK, and connection teardown.
 //!
-//! A client logs in with a certificate or a password. Only listeners that the operator has chosen
-//! accept clients without a user name. The broker gives the same answer for a wrong user name and
-//! for a wrong password.
+//! A client logs in with a certificate or a password. Clients without a user name are accepted only
+//! on listeners where the operator has enabled anonymous access. The broker sends the same response
+//! for an unknown user name as for a wrong password.
 
 use std::sync::Arc;
 
@@ -23,7 +22,7 @@ use super::{
 use crate::effect::{Effect, Secret};
 use crate::input::{StreamId, Token};
 
-/// Session expiry interval of a session that never ends.
+/// The session expiry interval that means "never expires".
 const NO_END: u32 = u32::MAX;
 
 impl Broker {
@@ -67,7 +66,8 @@ impl Broker {
         }
     }
 
-    /// Returns whether an earlier check of this password against the same `phc` was successful.
+    /// Returns whether this password has already been verified successfully against the stored
+    /// password hash.
     fn remembers(&self, name: &str, phc: &str, password: &[u8; 32]) -> bool {
         self.remembered.get(name) == Some(&bound(phc, password))
     }
@@ -92,7 +92,7 @@ impl Broker {
         self.effects.push_back(Effect::CheckPassword { token, password, phc });
     }
 
-    /// Handles the result of a password check. Returns false if the broker has not requested the
+    /// Handles the result of a password check. Returns `false` if the broker did not request this
     /// password check.
     pub fn handle_password_checked(
         &mut self,
@@ -141,9 +141,9 @@ impl Broker {
             && let Verdict::Refused(ReasonCode::NotAuthorized) =
                 self.judge(view, &identity, topic, payload)
         {
-            // The account is not allowed to publish the client's will. The broker accepts the
-            // client without the will, because many libraries send a will that the user has not
-            // asked for.
+            // The account is not allowed to publish the client's will message. Many MQTT libraries
+            // set a Last Will by default, so an unauthorized Last Will should not make the login
+            // fail. Accept the client, but drop its unauthorized Last Will.
             connect.will = None;
         }
         let limit =
@@ -151,7 +151,8 @@ impl Broker {
         let asked = connect.session_expiry_secs(Some(limit)).unwrap_or(NO_END);
         let expiry_s = asked.min(limit);
         let kept = view.state.client_session(&name).map(|session| session.expiry_s);
-        // A session without an expiry interval has ended with its connection.
+        // A session with an expiry interval of 0 ended when its connection closed, so it cannot be
+        // resumed.
         connect.clean_start |= kept == Some(0);
         let exists = self.opening.remove(&name) || kept.is_some();
         let persistent = expiry_s > 0 || kept > Some(0) || exists && self.quorum;
@@ -167,7 +168,8 @@ impl Broker {
         if let Some(older) = self.names.insert(name.clone(), stream) {
             self.end(view, older, ReasonCode::SessionTakenOver);
         }
-        // The end of the older connection may have removed the session name, so add it again.
+        // Closing the client's old connection might have removed the client's entry from
+        // `self.names`, so insert the entry again.
         self.names.insert(name.clone(), stream);
         self.session_taken_up(view, &name, !connect.clean_start);
         self.claim(view, stream);
@@ -189,7 +191,9 @@ impl Broker {
         open.into_iter().for_each(|open| self.propose(Waiting::Open(stream), open));
     }
 
-    /// Accepts a transient client that has waited for the log, whether or not the log has its will.
+    /// Completes the connection of a client with a non-persistent session. Called when the attempt
+    /// to store the client's will message in the cluster has succeeded or failed. A failure to
+    /// store the will message does not prevent the client from connecting.
     pub(super) fn will_decided(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream).filter(|one| !one.persistent) else {
             return;
@@ -232,7 +236,7 @@ impl Broker {
         self.settle(view, stream);
     }
 
-    /// Refuses a client whose session the log has refused.
+    /// Rejects a client's connection because the cluster refused to open a session for the client.
     fn refuse_session(&mut self, view: BrokerView<'_>, stream: StreamId, reply: &Reply) {
         let Reply::Refused(why) = reply else { return };
         let reason = match why {
@@ -250,7 +254,7 @@ impl Broker {
         self.refuse(view, stream, reason);
     }
 
-    /// Closes a session whose client disconnected before the log opened the session.
+    /// Closes a session whose client disconnected before the cluster had finished opening it.
     pub(super) fn close_unwanted(&mut self, view: BrokerView<'_>, fence: u64) {
         let session = view.state.client_sessions().find(|session| session.fence == fence);
         let Some(client_id) = session.map(|session| session.client_id.clone()) else { return };
@@ -301,7 +305,8 @@ impl Broker {
         self.settle(view, stream);
     }
 
-    /// Disconnects all clients of an account that was changed or deleted.
+    /// Disconnects all clients that use an account, after that account has been modified or
+    /// deleted.
     pub fn handle_account_changed(&mut self, view: BrokerView<'_>, account: &str) {
         self.remembered.remove(account);
         let of_account = |client: &Client| {
@@ -314,8 +319,8 @@ impl Broker {
         }
     }
 
-    /// Disconnects a client whose session now belongs to another connection or was ended by the
-    /// log.
+    /// Disconnects a client after the cluster has ended the client's session or assigned the
+    /// session to another connection.
     pub(super) fn handle_fenced(
         &mut self,
         view: BrokerView<'_>,
@@ -383,11 +388,12 @@ impl Broker {
         }
     }
 
-    /// Answers a client's message that the log could not accept, for example because the disk is
-    /// full. If the log is too full for one message, it cannot store the client's later messages
-    /// either. MQTT 3.1.1 has no refusal for a message, so the broker disconnects a client with
-    /// this version. On its next connection, the client sends the refused message before all later
-    /// messages. The client's messages thus stay in order. Source: MQTT 3.1.1 §3.3.5.
+    /// Rejects a published message that the cluster could not store, for example because the disk
+    /// is full. The client can keep resending the message until the cluster has space again,
+    /// because the broker never silently drops it. MQTT 3.1.1 has no way to reject a PUBLISH, so
+    /// the broker disconnects an MQTT 3.1.1 client instead. After reconnecting, the client resends
+    /// the rejected message before any later messages. The client's messages therefore stay in
+    /// order. Source: MQTT 3.1.1 §3.3.5.
     pub(super) fn no_room(
         &mut self,
         view: BrokerView<'_>,
@@ -401,11 +407,12 @@ impl Broker {
         self.acknowledge(view, stream, packet_id, qos, ReasonCode::QuotaExceeded);
     }
 
-    /// Acknowledges or refuses a message that a client has published. If the log has no room for
-    /// the message, the broker disconnects a client with MQTT 3.1.1. The client later sends the
-    /// message again. If the log has no room for the repeated message either, the broker
-    /// acknowledges the message without storing it. A second refusal would start an endless loop of
-    /// disconnections.
+    /// Acknowledges or rejects a message that a client has published. If the cluster has no room to
+    /// store the message, an MQTT 3.1.1 client is disconnected. The client resends the message
+    /// after reconnecting. Each message causes at most one disconnect. If there is no room for the
+    /// resent message either, the broker gives up and drops it. The broker acknowledges the dropped
+    /// message so that the client stops retrying. Otherwise, an oversized message would trap the
+    /// client in an endless loop of reconnecting and resending.
     pub(super) fn acknowledge(
         &mut self,
         view: BrokerView<'_>,
@@ -437,8 +444,9 @@ impl Broker {
     }
 }
 
-/// Returns the account of clients without a user name. Unless an operator has made this account, it
-/// has no rights.
+/// Returns the account for anonymous clients, which connect without a user name. If the operator
+/// has not created an account for anonymous clients, this function returns a default account with
+/// no permissions.
 pub(super) fn guests(state: &State) -> Arc<MqttAccount> {
     state.shared_mqtt_account(ANONYMOUS).unwrap_or_else(|| {
         Arc::new(MqttAccount {
@@ -456,8 +464,9 @@ fn digest(password: &[u8]) -> [u8; 32] {
     Sha256::digest(password).into()
 }
 
-/// Combines the digest of a password with the stored verifier `phc`. The result changes when the
-/// account gets a new password.
+/// Computes the cache entry for a successful password check. The cache entry is
+/// `SHA-256(password digest || phc)`, where `phc` is the account's stored password hash. A password
+/// change replaces the stored hash, so older cache entries no longer match.
 fn bound(phc: &str, password: &[u8; 32]) -> [u8; 32] {
     Sha256::new().chain_update(password).chain_update(phc).finalize().into()
 }

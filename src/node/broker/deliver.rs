@@ -1,6 +1,6 @@
-//! Delivers a message to each client that has subscribed to its topic. Each client gets the message
-//! only once. The QoS of the delivery is the lower one of the publisher's QoS and the
-//! subscription's QoS.
+//! Delivers a message to each client that has subscribed to its topic. Each client receives only
+//! one copy, even if several of its subscriptions match. The delivery QoS is the minimum of the
+//! publisher's QoS and the subscription's QoS.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::input::{StreamId, Token};
 
 /// Maximum number of messages that the broker loads from one client's replicated queue into memory.
 const LOADED_MAX: usize = 64;
-/// Maximum number of payload bytes that wait in memory for one client.
+/// Maximum number of payload bytes buffered in memory for one client.
 const WAITING_BYTES_MAX: usize = 8 << 20;
 
 /// The parts of a subscription that are needed to route a message.
@@ -26,7 +26,7 @@ const WAITING_BYTES_MAX: usize = 8 << 20;
 pub(crate) struct Route {
     options: SubscribeOptions,
     identifier: Option<u32>,
-    /// When the client subscribed.
+    /// The time at which the client subscribed.
     pub(super) since: Instant,
 }
 
@@ -36,8 +36,7 @@ impl Route {
     }
 }
 
-/// How a message is delivered to one client, according to all matching subscriptions of this
-/// client.
+/// The delivery options for one client, merged from all of that client's matching subscriptions.
 pub(super) struct Match {
     pub(super) stream: StreamId,
     pub(super) qos: Qos,
@@ -45,22 +44,29 @@ pub(super) struct Match {
     pub(super) identifiers: Vec<u32>,
 }
 
-/// Where a message comes from.
+/// Describes how a message reached this node's broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// The event log, which has this sequence number for it.
+    /// The message was generated from an event in the event log. The value is the event's sequence
+    /// number.
     Event(u64),
-    /// An MQTT client.
+    /// The message was published by an MQTT client.
     Client,
-    /// A client of another node, which has published it at this time or before.
+    /// The message was forwarded by another node. The forwarded message was published no later than
+    /// this instant.
     Forwarded(Instant),
-    /// This node alone. The log has no copy for persistent sessions.
+    /// This node generated the message and did not record it in the event log. Such messages are
+    /// not replicated, so they cannot be queued for persistent sessions.
     Notice,
 }
 
 impl Broker {
-    /// Delivers a server message that is not in the event log. Only clients of this node and
-    /// shared subscriptions get this message. Sessions in the log get it at QoS 0.
+    /// Delivers a notice, which is a server-generated message that is not recorded in the event
+    /// log. The message goes to this node's own subscribers, and to shared subscriptions anywhere
+    /// in the cluster. The notice is not forwarded to ordinary subscribers on other nodes. The
+    /// message is not replicated, so it cannot be queued for a persistent session. The broker
+    /// cannot guarantee delivery of an unreplicated message, so persistent sessions receive it at
+    /// QoS 0.
     pub fn handle_notice(&mut self, view: BrokerView<'_>, topic: &str, json: Vec<u8>) {
         if let Some(message) = Message::from_server(topic, json) {
             let message = Arc::new(message);
@@ -69,11 +75,12 @@ impl Broker {
         }
     }
 
-    /// Delivers new rows of the event log to connected clients. The broker also keeps the new rows
-    /// in memory, because persistent sessions might need them.
+    /// Delivers new events from the event log to connected clients. The broker also caches the
+    /// events in memory, because the queues of persistent sessions store only references to events.
     pub fn handle_rows(&mut self, view: BrokerView<'_>, rows: &[EventRow]) {
         for row in rows {
-            // While clients wait for older events, newer events stay in the event log.
+            // Do not deliver a new event while clients are catching up on older ones. The broker
+            // reads the new event from the event log later.
             if self.backlog.is_none()
                 && !self.routes.is_empty()
                 && let Some(message) = Message::from_row(row)
@@ -88,16 +95,17 @@ impl Broker {
         self.catch_up(view);
     }
 
-    /// Handles a change of the replicated state that can concern MQTT clients.
+    /// Handles a change to the replicated state that might affect MQTT clients.
     pub fn handle_change(&mut self, view: BrokerView<'_>, change: &Change) {
         match change {
             Change::MqttAccount(name) => self.handle_account_changed(view, name),
             Change::ClientTaken { client_id, fence, .. } => {
                 self.handle_fenced(view, client_id, *fence, ReasonCode::SessionTakenOver);
             }
-            // Messages in flight are known only to the node to which the client was connected. When
-            // a new session begins, the node forgets the messages in flight. Messages in flight
-            // survive a reconnection, even if the client was connected to another node in between.
+            // A session's in-flight message state exists only on the node that the client was
+            // connected to. When the client starts a clean session, that node discards its saved
+            // state for the client. The node keeps the in-flight message state when the client
+            // resumes its session, even if the client resumes it on another node.
             Change::ClientOpened { client_id, present: false, .. } => {
                 self.opening.remove(client_id);
                 self.parked.remove(client_id);
@@ -127,15 +135,16 @@ impl Broker {
         }
     }
 
-    /// Delivers a message to the connected clients that have subscribed to its topic and can see
-    /// this topic.
+    /// Delivers a message to all connected clients that subscribe to its topic and are allowed to
+    /// read that topic.
     pub(super) fn deliver(&mut self, view: BrokerView<'_>, message: &Arc<Message>, source: Source) {
         for found in self.matches(message, source) {
             self.deliver_to(view, message, found, source);
         }
     }
 
-    /// Delivers a message to one client, if the client can see its topic and reads fast enough.
+    /// Delivers a message to one client, provided that the client is allowed to read the topic and
+    /// is not too slow.
     pub(super) fn deliver_to(
         &mut self,
         view: BrokerView<'_>,
@@ -147,7 +156,8 @@ impl Broker {
         let Some(identity) = &client.identity else { return };
         let is_light = source == Source::Notice && client.persistent;
         let qos = if is_light { Qos::AtMostOnce } else { found.qos };
-        // A persistent session gets messages of QoS 1 and 2 through its queue in the log.
+        // Do not deliver QoS 1 and 2 messages directly to a persistent session, because the session
+        // receives them through its replicated queue.
         if client.persistent && qos > Qos::AtMostOnce
             || matches!(source, Source::Event(sequence) if sequence < client.events_from)
             || !identity.reads(view.state, message.topic.as_str())
@@ -214,14 +224,15 @@ impl Broker {
         matches
     }
 
-    /// Sends the waiting messages to a client until its connection accepts no more.
+    /// Sends queued messages to a client until the connection is no longer writable.
     pub(super) fn pump(&mut self, view: BrokerView<'_>, stream: StreamId) {
         while self.send_waiting(view, stream)
             && (self.load_retained(view, stream) || self.load(view, stream))
         {}
     }
 
-    /// Sends the messages in memory. Returns whether there is room to load more from the log.
+    /// Sends the messages that are already in the client's in-memory queue. Returns whether more
+    /// messages should be loaded from the replicated state.
     fn send_waiting(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
         if !matches!(client.phase, Phase::Open) {
@@ -238,7 +249,8 @@ impl Broker {
                         Some(publish) => {
                             client.connection.send(view.now.instant, Packet::Publish(publish))
                         }
-                        // An expired message counts as delivered.
+                        // The message has expired. Discard it in the same way as a message that is
+                        // too large to send.
                         None => Err(SendError::TooLarge { bytes: 0, limit: 0 }),
                     };
                     self.figures.sent += u64::from(sent.is_ok());
@@ -254,8 +266,8 @@ impl Broker {
         has_more && client.session.state().queue.len() < LOADED_MAX / 2
     }
 
-    /// Loads messages from the replicated queue of a persistent session into memory. Returns
-    /// whether there were any.
+    /// Loads messages from a persistent session's replicated queue into memory. Returns whether any
+    /// messages were loaded.
     pub(super) fn load(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
         if client.fence.is_none() || client.loading || !matches!(client.phase, Phase::Open) {
@@ -310,8 +322,8 @@ impl Broker {
         loaded
     }
 
-    /// Handles rows of the event log that the host has read. Returns false if `token` belongs to no
-    /// request of the broker.
+    /// Handles event log rows that the I/O layer has read from disk. Returns `false` if the broker
+    /// has no pending read with this `token`.
     pub fn handle_events_read(
         &mut self,
         view: BrokerView<'_>,
@@ -375,8 +387,7 @@ impl Broker {
         self.acked(view, stream, |_| None);
     }
 
-    /// Reports a client's acknowledgements to the log, so that the messages leave the replicated
-    /// queue.
+    /// Asks the cluster to remove acknowledged messages from the client's replicated queue.
     pub(super) fn tell_taken(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let due = client.tell_at.is_some_and(|at| at <= view.now.instant);
@@ -394,25 +405,28 @@ impl Broker {
     }
 }
 
-/// Returns whether too many messages wait for a client. If too many messages wait, the broker drops
-/// new messages. The oldest message stays, because it might come from the replicated queue.
+/// Returns whether a client's in-memory message queue is full. When the queue is full, the broker
+/// drops new messages. The broker does not make room by evicting the oldest message. Evicting could
+/// lose a message that the cluster has stored for a persistent session.
 pub(super) fn is_full(session: &Session<Held>, limit: usize) -> bool {
     let queue = &session.state().queue;
     let sizes = queue.iter().map(|queued| queued.message.message.payload.len());
     queue.len() >= limit || sizes.sum::<usize>() >= WAITING_BYTES_MAX
 }
 
-/// Returns whether a message must go into the queues of persistent sessions. Returns true for every
-/// retained message with QoS 1 or 2. The log stores every retained message anyway, and a session
-/// might subscribe before the log accepts the message.
+/// Returns whether a message must be added to the queues of persistent sessions. For a retained
+/// message with QoS 1 or 2, the result is always `true`, even if nobody subscribes to the topic
+/// yet. This costs no extra Raft proposal, because every retained message is already stored through
+/// the Raft log. A persistent session might subscribe to the topic just before the retained message
+/// is committed. Queueing the message at commit time ensures that this new subscriber receives it.
 ///
-/// * `lags`: whether the log contains a subscription that this node has not applied yet.
+/// * `lags`: whether this node is behind and has not yet applied a committed subscription change.
 pub(super) fn wants_queue(state: &State, message: &Message, lags: bool) -> bool {
     let wanted = || state.is_wanted(&message.topic, &message.publisher);
     message.qos > Qos::AtMostOnce && (message.retain || lags || wanted())
 }
 
-/// Returns whether the replicated queue of a session still contains the message at this position.
+/// Returns whether a session's replicated queue still contains the message at the given position.
 pub(super) fn is_queued(state: &State, client_id: &str, place: u64) -> bool {
     state.client_queue(client_id, place).next().is_some_and(|(at, _)| at == place)
 }
@@ -424,7 +438,8 @@ pub(super) fn took(client: &mut Client, place: Option<u64>, now: Instant) {
     }
 }
 
-/// If a message cannot be sent, the broker treats it as delivered. Source: MQTT 5.0 §3.1.2.11.4.
+/// Discards a message that cannot be sent. The session marks the discarded message as delivered and
+/// never retries it. Source: MQTT 5.0 §3.1.2.11.4.
 fn forget(client: &mut Client, id: mqtt::PacketId, now: Instant) {
     let released = client.session.abandon(id);
     took(client, released.and_then(|held| held.place), now);

@@ -1,4 +1,4 @@
-//! Disconnects the MQTT clients of a node that drains, so that the clients connect to another node.
+//! Disconnects MQTT clients when the node is draining, so that they reconnect to another node.
 
 use std::collections::BTreeSet;
 
@@ -10,21 +10,21 @@ use super::{Broker, BrokerView, Waiting};
 use crate::input::StreamId;
 
 impl Broker {
-    /// Returns whether a connection is open. A closed connection also counts while the host still
-    /// has bytes for the client.
+    /// Returns whether any client connection is open. A connection that is being closed is
+    /// considered open until the I/O layer has sent its remaining bytes.
     pub fn has_connections(&self) -> bool {
         !self.clients.is_empty() || !self.closing.is_empty()
     }
 
-    /// Returns whether the broker waits until the log has decided its commands.
+    /// Returns whether the broker has any Raft proposals in flight.
     pub fn is_writing(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Disconnects clients. Clients with MQTT 5.0 are informed that the server is shutting down.
+    /// Disconnects clients. MQTT 5.0 clients are notified that the server is shutting down.
     ///
-    /// * `all`: whether to disconnect even clients with unanswered requests or unacknowledged
-    ///   messages.
+    /// * `all`: if `true`, every client is disconnected. If `false`, only idle clients are
+    ///   disconnected. An idle client has no pending requests and no unacknowledged messages.
     pub fn send_away(&mut self, view: BrokerView<'_>, all: bool) {
         let waiting: BTreeSet<StreamId> =
             self.waiting.values().filter_map(|(waiting, _)| waits(waiting)).collect();
@@ -39,8 +39,11 @@ impl Broker {
             .collect();
         for stream in leaving {
             let Some(client) = self.clients.get_mut(&stream) else { continue };
-            // The client connects to another node immediately, and its will could then replace a
-            // newer message. A server that shuts down need not publish wills (MQTT 5.0 §3.1.2.5).
+            // Discard the will. The client will reconnect to another node immediately and keep
+            // publishing. Publishing the Last Will here would race with the messages that the
+            // client sends after reconnecting. If the Last Will arrived after those messages,
+            // subscribers would wrongly conclude that the client is offline. A server that is
+            // shutting down is not required to publish wills (MQTT 5.0 §3.1.2.5).
             let will = client.will.take();
             match client.phase {
                 Phase::Silent | Phase::Open => {
@@ -55,7 +58,8 @@ impl Broker {
     }
 }
 
-/// Returns whether the client has no messages in flight and no acknowledgements that the log lacks.
+/// Returns whether the client is idle: no messages are in flight, and the cluster has committed all
+/// of the client's acknowledgements.
 fn is_idle(view: BrokerView<'_>, client: &Client) -> bool {
     let is_told = |place: &u64| !is_queued(view.state, client.name(), *place);
     client.session.is_idle()
@@ -64,7 +68,7 @@ fn is_idle(view: BrokerView<'_>, client: &Client) -> bool {
         && client.told.iter().all(is_told)
 }
 
-/// Returns the client that waits for this reply of the log, if there is one.
+/// Returns the client that is waiting for the result of a Raft proposal, if any.
 const fn waits(waiting: &Waiting) -> Option<StreamId> {
     match waiting {
         Waiting::Open(stream)

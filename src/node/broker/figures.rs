@@ -1,4 +1,4 @@
-//! Publishes figures about the broker below `$SYS`, under the names that monitoring tools know.
+//! Publishes broker statistics under `$SYS`, using the topic names that monitoring tools expect.
 //!
 //! Sources: the manual page mosquitto(8), section "Broker status"; the page "System Topic" of
 //! EMQX's documentation.
@@ -12,12 +12,12 @@ use super::deliver::Source;
 use super::message::Message;
 use super::{Broker, BrokerView};
 
-/// Time between two publications of the figures.
+/// Interval at which the broker publishes its `$SYS` statistics.
 const EVERY: Duration = Duration::from_secs(10);
-/// Longest time that a new subscriber of `$SYS` waits for the figures of its node.
+/// Maximum time that a new `$SYS` subscriber waits for the local node's statistics.
 const SOON: Duration = Duration::from_millis(500);
 
-/// Counts of messages since the start of the node.
+/// Message counters since the node booted.
 #[derive(Debug, Default)]
 pub(super) struct Figures {
     pub(super) received: u64,
@@ -31,15 +31,17 @@ impl Figures {
         self.next.unwrap_or(Instant::ZERO + EVERY)
     }
 
-    /// Brings the next publication forward for a new subscriber.
+    /// Schedules the next `$SYS` statistics update earlier, so that a new subscriber does not have
+    /// to wait long.
     pub(super) fn hurry(&mut self, now: Instant) {
         self.next = Some(self.due().min(now + SOON));
     }
 }
 
 impl Broker {
-    /// Publishes the figures if they are due. `$SYS/broker/..` reaches the clients of this node,
-    /// and `$SYS/brokers/NODE/..` those of all nodes.
+    /// Publishes the broker's `$SYS` statistics if an update is due. Messages under
+    /// `$SYS/broker/..` are delivered only to this node's clients. Messages under
+    /// `$SYS/brokers/NODE/..` are delivered to clients on all nodes.
     pub(super) fn publish_figures(&mut self, view: BrokerView<'_>) {
         if self.figures.due() > view.now.instant {
             return;

@@ -1,4 +1,5 @@
-//! A message in the MQTT broker. All recipients share one copy of the message in memory.
+//! The broker's in-memory representation of an MQTT message. All recipients share one copy of the
+//! message in memory.
 
 use std::sync::Arc;
 
@@ -19,8 +20,7 @@ pub(crate) struct Message {
     pub(crate) properties: MessageProperties,
     /// Time after which the broker no longer delivers the message.
     pub(crate) expires_at: Option<WallTime>,
-    /// Session name of the publisher, or an empty text if the server itself has published the
-    /// message.
+    /// The publisher's session name, or an empty string if the server published the message.
     pub(crate) publisher: String,
 }
 
@@ -49,15 +49,15 @@ impl Message {
         }
     }
 
-    /// Makes the message that applications get for an event; `None` if the event has no valid
-    /// topic. Messages of the server have QoS 1 and no retain flag.
+    /// Builds the MQTT message that delivers an event to applications. Returns `None` if the
+    /// event's topic is invalid. Server-generated messages use QoS 1 and are not retained.
     pub(crate) fn from_row(row: &EventRow) -> Option<Self> {
         let (topic, json) = crate::event_json::topic_and_json(row);
         Self::from_server(&topic, json)
     }
 
-    /// Makes a message that the server itself publishes. Messages of the server have QoS 1 and no
-    /// retain flag.
+    /// Builds a message that is published by the server. Server-generated messages use QoS 1 and
+    /// are not retained.
     pub(crate) fn from_server(topic: &str, json: Vec<u8>) -> Option<Self> {
         Some(Self {
             topic: TopicName::parse(topic).ok()?,
@@ -70,7 +70,8 @@ impl Message {
         })
     }
 
-    /// Reads a message from the replicated state; `None` if the topic of the message is not valid.
+    /// Builds an in-memory message from a message stored in the replicated state. Returns `None` if
+    /// the topic is invalid.
     pub(crate) fn from_stored(stored: &MqttMessage) -> Option<Self> {
         let response_topic = stored.response_topic.as_deref();
         Some(Self {
@@ -91,12 +92,13 @@ impl Message {
         })
     }
 
-    /// Converts the message to the form in which the log stores it.
+    /// Converts the message to the form that is stored in the Raft log.
     ///
-    /// * `queue`: whether the message goes into the queues of persistent sessions.
-    /// * `fence`: fencing number of the publisher's connection. A publisher can repeat a lost
-    ///   message on a new connection. The fencing number lets the log refuse a late copy from the
-    ///   publisher's old connection.
+    /// * `queue`: whether to add the message to the queues of persistent sessions.
+    /// * `fence`: the fencing token, which identifies the publisher's current connection. A
+    ///   publisher might resend an unacknowledged message after reconnecting. The first copy of the
+    ///   message might then reach the Raft log after the resent copy. The state machine rejects a
+    ///   message from an old connection, because the message carries a stale fencing token.
     pub(crate) fn to_stored(&self, queue: bool, fence: Option<u64>) -> MqttMessage {
         let properties = &self.properties;
         MqttMessage {
@@ -126,24 +128,24 @@ fn expiry(now: WallTime, properties: &MessageProperties) -> Option<WallTime> {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Held {
     pub(crate) message: Arc<Message>,
-    /// Position of the message in the client's replicated queue. The log frees this position after
-    /// the client has acknowledged the message.
+    /// Position of the message in the client's replicated queue. The message is removed from that
+    /// queue after the client has acknowledged it.
     pub(crate) place: Option<u64>,
-    /// Identifiers of the client's subscriptions that match the message (only in MQTT 5).
+    /// The subscription identifiers of the client's matching subscriptions (MQTT 5 only).
     pub(crate) subscription_ids: Vec<u32>,
     /// The retain flag in the PUBLISH packet to the client.
     pub(crate) retain: bool,
 }
 
 impl Held {
-    /// Returns the packet id for QoS 2 that follows from the position in the replicated queue.
-    /// Every node uses this id, so a client that moves neither takes a repeated message for a new
-    /// one, nor a new one for a repetition.
+    /// Derives a QoS 2 packet ID from the message's position in the client's replicated queue. The
+    /// queue is the same on every node, so a message keeps its packet ID if the client reconnects
+    /// to another node. The client can therefore distinguish retransmissions from new messages.
     pub(crate) fn lasting_id(&self) -> Option<PacketId> {
         PacketId::new(0x8000 | u16::try_from(self.place? % 0x8000).ok()?)
     }
 
-    /// Makes the PUBLISH packet for the client; `None` if the message has expired.
+    /// Builds the PUBLISH packet for the client. Returns `None` if the message has expired.
     pub(crate) fn packet(&self, now: WallTime, delivery: Delivery) -> Option<Publish> {
         let mut properties = self.message.properties.clone();
         if let Some(expires_at) = self.message.expires_at {

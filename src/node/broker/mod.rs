@@ -1,16 +1,20 @@
 //! The MQTT broker: accounts, sessions, routing, retained messages, and wills.
 //!
-//! The broker gets the bytes of MQTT connections and the decisions of the log. A transient session
-//! exists only in the memory of this node. A persistent session is stored in the log, with its
-//! subscriptions and its queue. While its client is connected, a persistent session is also in
-//! memory. Messages of QoS 1 and 2 reach a persistent session only through its queue in the log.
-//! Messages of QoS 1 and 2 therefore arrive even if the node crashes after the log has decided
-//! them. All other messages go directly to the nodes that have a subscriber.
+//! The broker's inputs are the bytes received from MQTT clients and the results of committed Raft
+//! log entries. A transient (non-persistent) session exists only in this node's memory. A
+//! persistent session, including its subscriptions and its message queue, is part of the replicated
+//! state. While the client is connected, its node also keeps a working copy of the persistent
+//! session. QoS 1 and 2 messages reach a persistent session only through the session's replicated
+//! queue. After the cluster has committed a message to a session's queue, the message is delivered
+//! even if the client's node crashes. All other messages bypass the Raft log and go directly to the
+//! nodes that have a subscriber.
 //!
-//! After a crash of its node, a client can get a QoS 2 message twice. The packet ids of a
-//! persistent session exist only in the memory of the node to which the client is connected. After
-//! a crash, the broker repeats an unacknowledged QoS 2 message with a new packet id. The client
-//! recognises repeated messages only by their packet ids.
+//! A client might receive a QoS 2 message twice if its node crashes. The progress of each QoS 2
+//! exchange is stored only in the memory of the client's node. After a crash, the broker no longer
+//! knows how far each QoS 2 exchange had progressed. The broker has to restart each queued QoS 2
+//! exchange by resending the PUBLISH. A client forgets a packet ID when it receives the PUBREL. If
+//! the client has already forgotten the packet ID, it cannot recognise the resent PUBLISH as a
+//! duplicate.
 
 mod abroad;
 mod answers;
@@ -56,23 +60,23 @@ use crate::effect::Effect;
 use crate::input::{Origin, StreamId, Token};
 use crate::lacking::Lacking;
 
-/// How long the broker collects acknowledgements of a client before it reports them to the log.
-/// Because of this delay, one log command can report several acknowledgements.
+/// How long the broker collects a client's acknowledgements before proposing them to the Raft log.
+/// The delay lets a single Raft command carry several acknowledgements.
 const TELL_AFTER: Duration = Duration::from_millis(50);
-/// If the broker has collected this many acknowledgements of a client, it reports them to the log
-/// without further delay.
+/// When this many acknowledgements from one client have accumulated, the broker proposes them to
+/// the Raft log immediately.
 const TELL_MAX: usize = 256;
-/// Maximum number of events that the broker keeps in memory. If possible, the broker reads queued
-/// events of persistent sessions from memory.
+/// Maximum number of events in the broker's in-memory cache. Events that are queued for persistent
+/// sessions are read from this cache when possible.
 const RECENT_MAX: usize = 2_048;
-/// Maximum number of rows of the event log that the broker reads with one request.
+/// Maximum number of event log rows that the broker reads in one request.
 const ROWS_PER_READ: usize = 64;
-/// Maximum number of MQTT passwords that are checked at the same time.
+/// Maximum number of concurrent MQTT password checks.
 const PASSWORDS_MAX: usize = 16;
-/// Maximum number of accounts for which the broker remembers a digest of the last correct password.
-/// If a client reconnects with the same password, the broker can skip the slow password hash.
+/// Maximum number of accounts for which the broker caches a digest of the last correct password. If
+/// a client reconnects with the same password, the broker can skip the slow password hash.
 const REMEMBERED_MAX: usize = 4_096;
-/// Maximum number of disconnected sessions for which the broker remembers packet ids.
+/// The broker remembers the in-flight messages of at most this many disconnected clients.
 const PARKED_MAX: usize = 10_000;
 
 /// Settings of the MQTT broker.
@@ -84,9 +88,9 @@ pub struct BrokerConfig {
     pub connection: ConnectionConfig,
     /// Limits of an MQTT session.
     pub session: SessionLimits,
-    /// How long a session continues after its connection has ended, in seconds. A client with MQTT
-    /// 3.1.1 gets this duration if it does not ask for a clean session. A client with MQTT 5.0 can
-    /// ask for a shorter time.
+    /// How long a session is kept after its client disconnects, in seconds. This expiry interval
+    /// applies to every MQTT 3.1.1 client that does not request a clean session. MQTT 5.0 clients
+    /// can request a shorter session expiry interval.
     pub session_expiry_s: u32,
     /// Indexes of the listeners that accept clients without a user name.
     pub anonymous: Vec<u8>,
@@ -95,7 +99,7 @@ pub struct BrokerConfig {
 }
 
 impl BrokerConfig {
-    /// Returns the default settings for the node `node`.
+    /// Returns the default broker settings for the given node.
     pub fn new(node: NodeId) -> Self {
         let connection = ConnectionConfig::default();
         let session_expiry_s = 7 * 24 * 3_600;
@@ -110,58 +114,60 @@ impl BrokerConfig {
     }
 }
 
-/// An event of an MQTT client, which the live view and the metrics show.
+/// A notification about an MQTT client, which is reported in the live view (`tern watch`) and in
+/// the metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// The connection of a client has ended.
+    /// A client's connection has closed.
     Ended {
         /// Network address of the client.
         peer: SocketAddr,
-        /// Session name of the client, or an empty text if the client had not logged in.
+        /// The name of the client's session (`account/client ID`). The name is empty if the client
+        /// never logged in.
         name: String,
-        /// The reason why the connection has ended.
+        /// Why the connection closed.
         cause: CloseCause,
     },
-    /// A client has tried to publish on a topic that its account is not allowed to use.
+    /// A client tried to publish to a topic that its account is not allowed to use.
     NotAllowed {
-        /// Session name of the client.
+        /// The name of the client's session (`account/client ID`).
         name: String,
-        /// The topic on which the client has tried to publish.
+        /// The topic that the client tried to publish to.
         topic: String,
     },
-    /// The broker has refused a subscription of a client.
+    /// The broker rejected a client's subscription.
     NotGranted {
-        /// Session name of the client.
+        /// The name of the client's session (`account/client ID`).
         name: String,
-        /// The topic filter that the client asked for, or the reason why the filter is not valid.
+        /// The requested topic filter or, if the filter is invalid, the error message.
         wanted: String,
-        /// The reason code in the broker's answer to the client.
+        /// The reason code that the broker sent to the client.
         reason: ReasonCode,
     },
-    /// A client reads so slowly that the broker drops messages to it from now on.
+    /// The broker has started dropping messages for a client because the client reads too slowly.
     NotReading {
-        /// Session name of the client.
+        /// The name of the client's session (`account/client ID`).
         name: String,
     },
-    /// The log has refused the MQTT session of a client.
+    /// The cluster refused to open a session for a client.
     NoSession {
-        /// Session name of the client.
+        /// The name of the client's session (`account/client ID`).
         name: String,
-        /// The reason why the log has refused the session.
+        /// Why the session was rejected.
         why: String,
     },
-    /// The log has refused a message that a client has published.
+    /// The cluster refused to store a message that a client published.
     NoRoom {
-        /// Session name of the client.
+        /// The name of the client's session (`account/client ID`).
         name: String,
-        /// The reason why the log has refused the message.
+        /// The reason for rejecting the message.
         why: String,
     },
-    /// A client has published a downlink that is not valid.
+    /// A client published an invalid downlink command.
     BadCommand {
-        /// The topic on which the client has published the downlink.
+        /// The topic that the downlink command was published to.
         topic: String,
-        /// The reason why the downlink is not valid.
+        /// An error message that explains why the downlink command is invalid.
         error: String,
     },
 }
@@ -169,80 +175,94 @@ pub enum Note {
 /// The MQTT broker of one node.
 pub struct Broker {
     config: BrokerConfig,
-    /// Number of starts of this node.
+    /// This node's boot counter.
     boot: u64,
     rng: ChaCha20Rng,
     clients: BTreeMap<StreamId, Box<Client>>,
-    /// The connections of the logged-in clients. The map key is the session name.
+    /// The connections of logged-in clients, keyed by session name.
     names: BTreeMap<String, StreamId>,
     routes: TopicIndex<StreamId, deliver::Route>,
     relay: relay::Relay,
     early: VecDeque<abroad::Early>,
-    /// Log index of the newest subscription that another node has announced.
+    /// Other nodes announce the Raft log index of each subscription change that they commit. This
+    /// field holds the highest index announced so far.
     subscribed_at: u64,
-    /// Log index of the newest retained message.
+    /// Raft log index of the newest retained message.
     retained_at: u64,
-    /// Index of the newest log entry that has published a will without retaining it.
+    /// Raft log index of the most recently published Last Will. Retained wills are not counted.
     will_at: u64,
-    /// Request ids of the newest retained messages, newest first.
+    /// The IDs of the most recent proposals that stored a retained message, newest first.
     retained_by: VecDeque<RequestId>,
-    /// Sessions that other nodes are opening, and that this node's state does not show yet.
+    /// Names of the persistent sessions that other nodes are currently creating for their clients.
+    /// These sessions are not yet in this node's copy of the replicated state.
     opening: BTreeSet<String>,
-    /// Clients whose answers wait for other nodes.
+    /// The clients that are waiting for a delayed acknowledgement. The broker sends each
+    /// acknowledgement after the other nodes have confirmed the client's operation.
     answering: BTreeSet<StreamId>,
-    /// Clients with new bytes that the host has not got yet.
+    /// Clients with outgoing bytes that have not been passed to the I/O layer yet.
     unflushed: Vec<StreamId>,
-    /// When this node last chose each member of a group, by fencing number and subscription.
+    /// Tracks when each member of a shared subscription was last chosen as a recipient by this
+    /// node. The map key is `(member, subscription)`. A member is identified by the unique number
+    /// of its session (the fencing token).
     turns: BTreeMap<(u64, String), u64>,
     surveys: BTreeMap<u64, survey::Survey>,
     figures: figures::Figures,
     deadlines: BTreeSet<(Instant, StreamId)>,
     armed: BTreeMap<StreamId, Instant>,
     waiting: BTreeMap<RequestId, (Waiting, Command)>,
-    /// Proposals that the broker must send again, and newer proposals that must wait for them.
-    /// After a pause, the broker sends the proposals of this list again, in order.
+    /// The proposals that are waiting to be retried. While any retry is pending, new proposals are
+    /// appended to this list too, so that proposals stay in order. When the retry delay expires,
+    /// the broker submits all the listed proposals to Raft, in order.
     again: Vec<RequestId>,
     again_at: Option<Instant>,
     checking: BTreeMap<Token, StreamId>,
     remembered: BTreeMap<String, [u8; 32]>,
-    /// The messages in flight of persistent sessions whose clients have disconnected from this
-    /// node. The map key is the session name.
+    /// When the client of a persistent session disconnects from this node, the state of its
+    /// in-flight messages is saved here. The map key is the session name.
     parked: BTreeMap<String, Parked>,
-    /// The wills of disconnected clients, each with the end of its delay.
+    /// Last Will messages that are waiting for their Will Delay Interval to expire. Each message is
+    /// stored with its deadline.
     wills: BTreeMap<String, (Instant, LastWill)>,
-    /// No delay in `wills` ends before this time.
+    /// The time at which to check the delayed will messages next. No will message is due before
+    /// this time.
     wills_at: Option<Instant>,
-    /// On the leader: when each will of a dead node is due.
+    /// Deadlines for publishing the will messages of clients whose node has died. Only the leader
+    /// uses this map.
     orphans: BTreeMap<Stamp, Instant>,
     recent: BTreeMap<u64, Arc<EventRow>>,
     loads: BTreeMap<Token, (StreamId, u64)>,
     lines: retained::Lines,
-    /// The rows of the event log that are not on this node's disk yet.
+    /// The event log rows that are not on this node's disk yet.
     lacking: Lacking,
-    /// Missed events that connected clients must still get; `None` if there are none. Newer events
-    /// wait until the missed events are delivered.
+    /// The broker's progress in delivering the events that its MQTT clients have missed. A node
+    /// misses events when it installs a Raft snapshot instead of applying each log entry. `None` if
+    /// no missed events remain. Newer events are held back until the missed events have been
+    /// delivered.
     backlog: Option<backlog::Backlog>,
-    /// Clients that wait for an event whose row is not on this node's disk.
+    /// Clients whose delivery is stalled. Each of these clients is waiting for an event that is not
+    /// on this node's disk.
     starved: BTreeSet<StreamId>,
     starved_again_at: Option<Instant>,
-    /// Sequence numbers of queued events whose rows in the event log are lost.
+    /// Sequence numbers of events that are queued for a client but can no longer be found in the
+    /// event log.
     lost_rows: BTreeSet<u64>,
-    /// Number of events that clients never got because the event log has lost the rows.
+    /// Number of events that were never delivered because they were lost from the event log.
     events_missed: u64,
     next_token: u64,
-    /// Connections that the broker has closed while it was not serving. The host may still have
-    /// bytes for these clients.
+    /// The connections that were closed while the broker was not accepting clients, for example
+    /// during shutdown. The I/O layer might not have finished sending buffered data on these
+    /// connections.
     closing: BTreeSet<StreamId>,
     serving: bool,
-    /// Whether this node has left its cluster. It then knows no account, and clients should try
-    /// another node instead of asking for another password.
+    /// Whether this node has left its cluster. A node that has left its cluster has no MQTT
+    /// accounts. The broker then rejects clients as "server unavailable" rather than "bad
+    /// password", so that they try another node.
     left: bool,
     quorum: bool,
     notes: Vec<Note>,
-    /// Number of QoS 0 messages that the broker has dropped because a client did not read.
+    /// Number of QoS 0 messages dropped because a client was not reading from its connection.
     unread: u64,
-    /// Number of messages of QoS 1 and 2 that the broker has dropped because too many messages
-    /// waited for a client.
+    /// Number of QoS 1 and 2 messages dropped because a client's queue was full.
     overflowed: u64,
     effects: VecDeque<Effect>,
 }
@@ -253,21 +273,21 @@ impl core::fmt::Debug for Broker {
     }
 }
 
-/// The data that the broker reads while it handles an input.
+/// The current time and the replicated state, which are passed to the broker's handler methods.
 #[derive(Clone, Copy, Debug)]
 pub struct BrokerView<'a> {
-    /// The present time.
+    /// The current time.
     pub now: Now,
     /// The replicated state of the cluster.
     pub state: &'a State,
 }
 
 impl Broker {
-    /// Creates a broker without clients.
+    /// Creates a broker with no connected clients.
     ///
-    /// * `boot`: number of starts of this node.
-    /// * `seed`: random bytes from the system, from which the broker generates request ids and
-    ///   client ids.
+    /// * `boot`: this node's boot counter.
+    /// * `seed`: random bytes from the operating system. The seed initialises the random number
+    ///   generator for request IDs and client IDs.
     pub fn new(config: BrokerConfig, boot: u64, seed: [u8; 32]) -> Self {
         Self {
             relay: relay::Relay::new(config.node, boot, config.divides_routes),
@@ -320,34 +340,35 @@ impl Broker {
         }
     }
 
-    /// Returns the next piece of work for the host.
+    /// Returns the next effect for the I/O layer to perform.
     pub fn poll_effect(&mut self) -> Option<Effect> {
-        // All messages of one input reach a client in one write.
+        // Flush only now, so that each client receives all its newly queued messages in a single
+        // write.
         while let Some(stream) = self.unflushed.pop() {
             self.flush(stream);
         }
         self.effects.pop_front()
     }
 
-    /// Returns what has happened to clients since the last call of this function.
+    /// Returns and clears the notifications that have accumulated since the last call.
     pub fn take_notes(&mut self) -> Vec<Note> {
         core::mem::take(&mut self.notes)
     }
 
-    /// Returns how many QoS 0 messages were dropped because clients did not read. Each call of this
-    /// function restarts the count at 0.
+    /// Returns the number of QoS 0 messages dropped because clients were not reading. Each call
+    /// resets the count to 0.
     pub fn take_unread(&mut self) -> u64 {
         core::mem::take(&mut self.unread)
     }
 
-    /// Returns how many messages of QoS 1 and 2 were dropped because too many messages waited for a
-    /// client. Each call of this function restarts the count at 0.
+    /// Returns the number of QoS 1 and 2 messages dropped because a client's queue was full. Each
+    /// call resets the count to 0.
     pub fn take_overflowed(&mut self) -> u64 {
         core::mem::take(&mut self.overflowed)
     }
 
-    /// Returns how many messages were dropped on their way to another node. Each call of this
-    /// function restarts the count at 0.
+    /// Returns the number of messages dropped while being forwarded to another node. Each call
+    /// resets the count to 0.
     pub fn take_unforwarded(&mut self) -> u64 {
         core::mem::take(&mut self.relay.dropped)
     }
@@ -357,8 +378,9 @@ impl Broker {
         self.names.len()
     }
 
-    /// Sets whether clients can connect. The node allows connections when its state is up to date.
-    /// An outdated state could contain deleted accounts or old retained messages.
+    /// Sets whether clients can connect. The node accepts connections only when its copy of the
+    /// replicated state is up to date. A node with outdated state might accept a deleted account or
+    /// deliver old retained messages.
     pub fn set_serving(&mut self, serving: bool) {
         self.serving = serving;
     }
@@ -368,13 +390,13 @@ impl Broker {
         self.left = left;
     }
 
-    /// Sets whether the log accepts proposals now. While the log accepts no proposals, the broker
-    /// refuses clients with persistent sessions.
+    /// Sets whether the cluster can currently commit proposals. While the cluster cannot commit,
+    /// the broker rejects clients that need a persistent session.
     pub fn set_quorum(&mut self, available: bool) {
         self.quorum = available;
     }
 
-    /// Handles a new MQTT connection, which the host has accepted.
+    /// Handles a newly accepted MQTT connection.
     pub fn handle_opened(&mut self, view: BrokerView<'_>, stream: StreamId, origin: Origin) {
         let connection = Connection::new(view.now.instant, self.config.connection.clone());
         let session = Session::new(self.config.session);
@@ -389,14 +411,14 @@ impl Broker {
         self.settle(view, stream);
     }
 
-    /// Records that the network has accepted bytes for a client.
+    /// Records that the I/O layer has written the given number of bytes to a client's socket.
     pub fn handle_drained(&mut self, view: BrokerView<'_>, stream: StreamId, bytes: usize) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         client.handed_over = client.handed_over.saturating_sub(bytes);
         self.settle(view, stream);
     }
 
-    /// Handles the end of an MQTT connection.
+    /// Handles the closing of an MQTT connection.
     pub fn handle_closed(&mut self, view: BrokerView<'_>, stream: StreamId) {
         self.closing.remove(&stream);
         let Some(client) = self.clients.get_mut(&stream) else { return };
@@ -404,7 +426,8 @@ impl Broker {
         self.settle(view, stream);
     }
 
-    /// Returns when [`Self::handle_timeout`] must be called next, and the reason as a text.
+    /// Returns the next deadline for calling [`Self::handle_timeout`], with a label that names the
+    /// timer.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let client = self.deadlines.first().map(|(at, _)| (*at, "mqtt client"));
         let will = self.wills_at.map(|at| (at, "mqtt will"));
@@ -418,7 +441,7 @@ impl Broker {
         [client, will, again, missed, peers, figures].into_iter().flatten().min()
     }
 
-    /// Does all work of the broker that is due now.
+    /// Processes all of the broker's timers that have expired.
     pub fn handle_timeout(&mut self, view: BrokerView<'_>) {
         self.release_answers(view);
         while let Some((at, stream)) = self.deadlines.first().copied() {
@@ -443,7 +466,7 @@ impl Broker {
         if self.again_at.is_some_and(|at| at <= view.now.instant) {
             self.again_at = None;
             for request in core::mem::take(&mut self.again) {
-                // The broker repeats a proposal only if the log has not decided it in the meantime.
+                // Retry a proposal only if it has not been committed in the meantime.
                 if let Some((_, command)) = self.waiting.get(&request) {
                     let command = command.clone();
                     self.effects.push_back(Effect::Propose(Proposal { request, command }));
@@ -457,9 +480,10 @@ impl Broker {
         Token::Broker(self.next_token)
     }
 
-    /// Handles the events of a client's connection, sends the waiting messages to the client, and
-    /// sets the client's next deadline. A nested call for the same client does nothing, to avoid
-    /// deep recursion with thousands of messages.
+    /// Processes all pending work for one client's connection. The method handles the received
+    /// packets, sends the queued messages and reschedules the client's timer. A re-entrant call for
+    /// the same client returns immediately. Otherwise, a burst of thousands of messages would cause
+    /// deep recursion.
     fn settle(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         if core::mem::replace(&mut client.settling, true) {
@@ -507,16 +531,17 @@ impl Broker {
         }
     }
 
-    /// Sends a packet to a client. Errors are ignored, because they mean that the connection is
-    /// ending anyway.
+    /// Sends a packet to a client. Send errors are ignored, because they mean that the connection
+    /// is already closing.
     fn send(&mut self, view: BrokerView<'_>, stream: StreamId, packet: Packet) {
         if let Some(client) = self.clients.get_mut(&stream) {
             let _ = client.connection.send(view.now.instant, packet);
         }
     }
 
-    /// Passes bytes for a client to the host, up to a limit of unsent bytes. The broker also tells
-    /// the host when to stop and when to continue reading from the connection.
+    /// Passes a client's outgoing bytes to the I/O layer, unless too many earlier bytes are waiting
+    /// to be sent. Also tells the I/O layer to pause or resume reading from the connection as
+    /// needed.
     fn flush(&mut self, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         client.unflushed = false;

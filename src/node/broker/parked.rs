@@ -1,5 +1,6 @@
-//! The messages in flight of persistent sessions whose connection to this node has ended. The log
-//! knows the queue of a persistent session, but not which messages in the queue were already sent.
+//! Saves the in-flight message state of a persistent session after its client disconnects from this
+//! node. The replicated state contains a persistent session's queue, but does not record which of
+//! the queued messages have been sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +14,14 @@ use super::message::Held;
 #[derive(Debug)]
 pub(super) struct Parked {
     state: SessionState<Held>,
-    /// Messages that the client has acknowledged on this node, as positions in the replicated
-    /// queue. Another node can take over the session before the log has received the
-    /// acknowledgements. Until the log receives an acknowledgement, the message stays in the queue.
+    /// Queue positions of the messages that the client has acknowledged on this node. Another node
+    /// might take over the session before the cluster has committed these acknowledgements. A
+    /// message stays in the queue until its acknowledgement is committed.
     taken: BTreeSet<u64>,
-    /// Positions of the QoS 2 messages that wait for their PUBCOMP.
+    /// The position in the replicated queue of each QoS 2 message that awaits a PUBCOMP.
     releasing: BTreeMap<PacketId, u64>,
-    /// Whether the client has connected to another node after its connection to this node. On the
-    /// other node, the client may have acknowledged further messages.
+    /// Whether the client has connected to another node after it left this node. The client might
+    /// have acknowledged messages on another node, which would make this struct out of date.
     pub(super) elsewhere: bool,
 }
 
@@ -33,15 +34,18 @@ impl Parked {
         Self { state, taken, releasing, elsewhere: false }
     }
 
-    /// Forgets that a QoS 2 message was received. If the client sends the message again, it counts
-    /// as a new message.
+    /// Forgets that a QoS 2 message with this packet ID was received. If the client resends the
+    /// message, the broker treats it as a new message.
     pub(super) fn forget_received(&mut self, packet_id: PacketId) {
         self.state.awaiting_rel.remove(&packet_id);
     }
 
-    /// Returns the saved session state and the queue positions of acknowledged and half
-    /// acknowledged messages. If the client has meanwhile been connected to another node, the
-    /// function drops messages that are no longer in the replicated queue.
+    /// Returns the saved session state, together with the queue positions of acknowledged and
+    /// partly acknowledged messages. The `BTreeSet` lists the acknowledged messages, and the
+    /// `BTreeMap` lists the QoS 2 messages that await a PUBCOMP. If the client has connected to
+    /// another node in the meantime, it might have acknowledged messages there. In that case, this
+    /// method discards the saved messages that have since been removed from the session's
+    /// replicated queue.
     pub(super) fn into_parts(
         self,
         log: &State,
@@ -63,8 +67,8 @@ impl Parked {
     }
 }
 
-/// Returns the position of the last message that was loaded from the replicated queue, or 0 if
-/// there is none.
+/// Returns the highest queue position among the session's in-memory messages. Returns 0 if none of
+/// these messages came from the session's replicated queue.
 pub(super) fn last_place(session: &Session<Held>) -> u64 {
     let state = session.state();
     let queued = state.queue.iter().filter_map(|queued| queued.message.place);

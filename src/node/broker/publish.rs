@@ -1,8 +1,8 @@
-//! Handles the messages that clients publish: decides whether a message is allowed, and to whom it
-//! must be delivered.
+//! Handles messages published by clients: checks whether each message is allowed, and determines
+//! its recipients.
 //!
-//! A message on `application/{id}/device/{eui}/command/down` is a downlink, which the log puts into
-//! the device's queue. Only the server is allowed to publish on
+//! A message on `application/{id}/device/{eui}/command/down` is a downlink command, which the
+//! cluster adds to the device's queue. Only the server is allowed to publish on
 //! `application/{id}/device/{eui}/event/..`. An application can therefore trust that an event comes
 //! from the device.
 
@@ -62,14 +62,19 @@ impl Broker {
             Verdict::Downlink(command) => Some(*command),
         };
         let message = Message::from_publish(view.now.wall, publish, &identity.name);
-        // Only QoS 1 messages need a fencing number, because clients can repeat them on another
-        // node. A repeated QoS 2 message always goes to the same node, because only that node
-        // remembers the first copy.
+        // The fencing token lets the cluster reject messages from a client's old connection. Attach
+        // the fencing token only at QoS 1, where the client's retransmission makes up for a
+        // rejected message. The client resends a rejected QoS 1 message on its new connection,
+        // possibly to another node. At QoS 2, this node would discard the client's retransmission
+        // as a duplicate. A QoS 2 message would be lost if the cluster rejected the original and
+        // this node discarded the retransmission.
         let fence = fence.filter(|_| qos == mqtt::Qos::AtLeastOnce);
         let stored = self.spread(view, message, fence);
-        // A downlink needs two log commands if its MQTT message also goes to persistent sessions.
-        // The publisher gets its answer when the log has decided the command that queues the
-        // downlink.
+        // A PUBLISH that requests a LoRaWAN downlink is also delivered to subscribers, like any
+        // other MQTT message. A single PUBLISH can result in two Raft commands. One command queues
+        // the MQTT message for persistent sessions, and the other adds the downlink to the device's
+        // queue. The broker acknowledges the PUBLISH after the cluster has committed the command
+        // that enqueues the downlink.
         match (downlink, stored) {
             (Some(downlink), Some(stored)) => {
                 let beside = packet_id.filter(|_| qos == mqtt::Qos::AtLeastOnce);
@@ -81,8 +86,8 @@ impl Broker {
         }
     }
 
-    /// Publishes the will of a client, if the client's account is still allowed to publish the
-    /// will.
+    /// Publishes a client's will message, if the client's account is still allowed to publish that
+    /// message.
     pub(super) fn publish_will(
         &mut self,
         view: BrokerView<'_>,
@@ -101,11 +106,13 @@ impl Broker {
         }
     }
 
-    /// Delivers a message to connected clients. A retained message is delivered only after the log
-    /// has accepted it.
+    /// Delivers a message to connected clients. A retained message is delivered only after the
+    /// cluster has committed it.
     ///
-    /// * `fence`: the fencing number for [`Message::to_stored`].
-    /// * Returns a command if the log must retain the message or queue it for persistent sessions.
+    /// * `fence`: the fencing token, which identifies the publisher's current connection. See
+    ///   [`Message::to_stored`].
+    /// * Returns a Raft command if the cluster needs to store the message. The cluster stores
+    ///   retained messages, and messages that are queued for persistent sessions.
     fn spread(
         &mut self,
         view: BrokerView<'_>,
@@ -126,9 +133,9 @@ impl Broker {
     }
 
     /// Checks whether a client is allowed to publish a message, and whether the message is a
-    /// downlink. The check uses the present rights of the client's account. The broker checks a
-    /// PUBLISH when it receives the packet. The broker checks a will at the CONNECT, and again when
-    /// it publishes the will.
+    /// downlink. The check uses the account's current permissions. The broker checks permissions
+    /// for a PUBLISH packet when the packet arrives. The broker checks a Last Will twice: when the
+    /// client connects, and just before publishing the message.
     pub(super) fn judge(
         &mut self,
         view: BrokerView<'_>,
@@ -184,9 +191,10 @@ impl Broker {
         Ok(Command::Enqueue { dev_eui, item })
     }
 
-    /// Answers the publisher of a message. If the message needs a command, the publisher gets its
-    /// answer after the log has decided the command. If no command is needed, the publisher gets
-    /// its answer immediately.
+    /// Acknowledges a PUBLISH, either now or after a Raft commit. If the message requires a Raft
+    /// command, the broker proposes the command and acknowledges the message after the commit. If
+    /// no Raft command is required, the broker acknowledges the message without waiting for a
+    /// commit.
     fn decide(
         &mut self,
         view: BrokerView<'_>,
@@ -208,17 +216,18 @@ impl Broker {
     }
 }
 
-/// The broker's decision about a message that a client publishes.
+/// The result of checking a message that a client has published.
 pub(super) enum Verdict {
-    /// The message is not valid or not allowed, so the broker drops it.
+    /// The message is invalid or not allowed, so the broker drops it.
     Refused(ReasonCode),
-    /// The message goes to its subscribers and is not a downlink.
+    /// The message is an ordinary MQTT message, not a downlink command.
     Plain,
-    /// The message is a downlink, and the broker must also deliver it to subscribers.
+    /// The message is a downlink command. The broker enqueues the downlink and also delivers the
+    /// message to subscribers.
     Downlink(Box<Command>),
 }
 
-/// Returns the MQTT reason code that corresponds to a reply of the log.
+/// Maps the replicated state machine's reply to an MQTT reason code.
 pub(super) const fn reason_of(reply: &Reply) -> ReasonCode {
     match reply {
         Reply::Refused(Refusal::LimitReached(_)) => ReasonCode::QuotaExceeded,

@@ -1,9 +1,11 @@
-//! Delivers messages with the retain flag. Each node delivers retained messages in the order in
-//! which the log accepts them. A client that subscribes before the log accepts a new retained
-//! message gets the old one first.
+//! Handles the delivery of retained MQTT messages. Each node delivers retained messages in the
+//! order in which the cluster commits them. A client might subscribe while an update to a retained
+//! message is still being committed. That client receives the old retained message first, and then
+//! the update.
 //!
-//! A later message on the topic waits until the log has decided the retained message. All messages
-//! of a topic thus stay in order. Source: MQTT 5.0 §3.3.1.3, §4.6.
+//! While a retained message is waiting to be committed, the broker buffers later messages on the
+//! same topic. This buffering keeps all messages on a topic in order. Source: MQTT 5.0 §3.3.1.3,
+//! §4.6.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,24 +17,30 @@ use super::deliver::Source;
 use super::message::Message;
 use super::{Broker, BrokerView};
 
-/// Maximum number of messages on one topic that wait until an earlier message is retained. Above
-/// this limit, the broker delivers all waiting messages immediately.
+/// Maximum number of buffered messages per topic. To preserve order, the broker buffers a topic's
+/// messages while an earlier retained message is being committed. If a topic exceeds this limit,
+/// the broker gives up on preserving the order and delivers the buffered messages immediately.
 const BEHIND_MAX: usize = 100;
-/// Maximum number of payload bytes of the messages that wait on one topic. Above this limit, the
-/// broker delivers all waiting messages of the topic immediately.
+/// Maximum total payload size of the buffered messages on one topic, in bytes. If a topic's buffer
+/// exceeds this size, the broker gives up on preserving the order and delivers the buffered
+/// messages immediately.
 const BEHIND_BYTES_MAX: usize = 256 << 10;
 
-/// The waiting messages of one topic, in order. A message waits until the log has decided all
-/// earlier retained messages of its topic.
+/// The buffered messages of one topic, in order. While a retained message is being committed, later
+/// messages on its topic wait in this buffer. The broker delivers the waiting messages as soon as
+/// the Raft proposal for the retained message succeeds or fails.
 #[derive(Debug, Default)]
 pub(super) struct Line {
-    /// Undecided proposals of retained messages, oldest first.
+    /// The request IDs of the pending Raft proposals, oldest first. Each proposal stores a retained
+    /// message on this topic.
     pub(super) ahead: Vec<RequestId>,
-    /// Waiting messages of the topic, each with the request id of the proposal for which it waits.
+    /// The topic's buffered messages. Each message is paired with the request ID of the Raft
+    /// proposal that it is waiting for.
     behind: Vec<(RequestId, Arc<Message>)>,
 }
 
-/// All topics with a retained message that the log has not decided yet.
+/// The message buffers, by topic. A topic's entry is removed as soon as the topic has no
+/// uncommitted retained messages.
 pub(super) type Lines = BTreeMap<String, Line>;
 
 fn to_be_retained(command: &Command) -> Option<&MqttMessage> {
@@ -41,8 +49,8 @@ fn to_be_retained(command: &Command) -> Option<&MqttMessage> {
 }
 
 impl Broker {
-    /// Delivers a will, or a message that the log has retained. An empty message means that the log
-    /// has deleted the retained message of the topic.
+    /// Delivers a retained message or a will message that the cluster has just committed. An empty
+    /// payload means that the topic's retained message was deleted.
     pub fn handle_retained(
         &mut self,
         view: BrokerView<'_>,
@@ -66,8 +74,10 @@ impl Broker {
         }
     }
 
-    /// Sends clients the retained messages that a snapshot has changed. `before` is the previous
-    /// state. Clients get each new retained message, and an empty message for each deleted one.
+    /// Notifies subscribers of the retained messages that changed when this node installed a Raft
+    /// snapshot. `before` is the replicated state from before the snapshot was installed.
+    /// Subscribers receive every new retained message. A deletion is reported as a message with an
+    /// empty payload.
     pub fn handle_retained_since(&mut self, view: BrokerView<'_>, before: &State) {
         if self.routes.is_empty() {
             return;
@@ -85,11 +95,13 @@ impl Broker {
         }
     }
 
-    /// Delivers a message to connected clients. Earlier messages on the topic that wait for the log
-    /// are delivered first.
+    /// Delivers a message to connected clients. If an earlier retained message on the same topic is
+    /// waiting to be committed, the new message is buffered to preserve the order.
     pub(super) fn tell_in_line(&mut self, view: BrokerView<'_>, message: Arc<Message>) {
-        // Without a quorum, the log refuses a QoS 0 message, and the broker does not retry it.
-        // Without a quorum, the broker therefore delivers a retained QoS 0 message immediately.
+        // A retained message is normally delivered after the cluster has committed it. Without a
+        // quorum, the proposal to store a retained message fails. At QoS 0, the broker does not
+        // retry a failed proposal, so the message would never be committed or delivered. Without a
+        // quorum, a QoS 0 message is therefore delivered without waiting for a commit.
         let is_lost = message.qos == Qos::AtMostOnce && !self.quorum;
         if message.retain && !is_lost {
             return;
@@ -109,16 +121,17 @@ impl Broker {
         }
     }
 
-    /// Records a proposal to retain a message. Later messages on the same topic must wait for this
-    /// proposal.
+    /// Records that the broker has proposed a retained message to the cluster. Until the cluster
+    /// commits or rejects this proposal, the broker buffers later messages on the same topic.
     pub(super) fn line_up(&mut self, request: RequestId, command: &Command) {
         if let Some(message) = to_be_retained(command) {
             self.lines.entry(message.topic.clone()).or_default().ahead.push(request);
         }
     }
 
-    /// Delivers messages that have waited for the decision about a retained message. The log has
-    /// decided the proposal, or the broker has withdrawn it.
+    /// Delivers the messages that have been waiting behind a retained message. Call this when the
+    /// proposal to store a retained message is no longer pending, whether it was committed,
+    /// rejected or abandoned.
     pub(super) fn given_up(&mut self, view: BrokerView<'_>, request: RequestId, command: &Command) {
         if let Some(message) = to_be_retained(command) {
             self.move_up(view, request, &message.topic);
@@ -137,8 +150,10 @@ impl Broker {
         }
     }
 
-    /// Delivers a message that the log has refused to retain. The publisher will not send the
-    /// message again, so the broker must deliver it now.
+    /// Handles a retained message that the cluster could not store. The message is not retained,
+    /// but the current subscribers still receive it. Subscribers normally receive a retained
+    /// message only after the cluster has committed it. Without this fallback the message would be
+    /// lost, because its publisher will not retry.
     pub(super) fn tell_unkept(&mut self, view: BrokerView<'_>, command: &Command) {
         if let Some(message) = to_be_retained(command).and_then(Message::from_stored) {
             self.deliver_everywhere(view, &Arc::new(message));

@@ -1,8 +1,14 @@
-//! The broker's part of shared subscriptions. The log knows the members of each group, and chooses
-//! one for events and for messages with QoS 1 or 2. For all other messages, this module chooses.
+//! Implements the broker side of MQTT shared subscriptions. The replicated state records which
+//! clients belong to each shared subscription group. QoS 1 and QoS 2 messages go through the Raft
+//! log, and so do all events. When an event or message goes through the Raft log, the replicated
+//! state machine picks one client from each subscribed group. When a message bypasses the Raft log,
+//! this module decides which client in each group receives it.
 //!
-//! A transient client gets a session in the log with its first shared subscription. This session
-//! contains only the shared subscriptions, and ends with the connection. Source: MQTT 5.0 §4.8.2.
+//! A client needs a session in the replicated state to hold its shared subscriptions. If a client
+//! has no persistent session, the cluster creates a temporary session when the client makes its
+//! first shared subscription. This temporary session contains only the client's shared
+//! subscriptions. The cluster deletes the session when the client disconnects. Source: MQTT 5.0
+//! §4.8.2.
 
 use std::sync::Arc;
 
@@ -16,15 +22,16 @@ use super::message::Message;
 use super::{Broker, BrokerView, Waiting};
 use crate::input::StreamId;
 
-/// Whether a client can have shared subscriptions.
+/// Whether a client is allowed to use shared subscriptions.
 pub(super) fn may_share(view: BrokerView<'_>, client: &Client) -> bool {
     let has_account = client.identity.as_ref().is_some_and(|one| one.account.name != ANONYMOUS);
     has_account && view.state.feature_level() >= BROKER_LEVEL
 }
 
 impl Broker {
-    /// Handles a SUBSCRIBE. If it needs a session in the log, it waits until the log has opened
-    /// one.
+    /// Handles a SUBSCRIBE. A shared subscription requires a session in the replicated state. If
+    /// the cluster has not stored a session for the client yet, the broker postpones the SUBSCRIBE
+    /// and asks the cluster to create one.
     pub(super) fn handle_subscribe(
         &mut self,
         view: BrokerView<'_>,
@@ -37,7 +44,7 @@ impl Broker {
         let mut shared =
             requests.filter(|(one, _)| one.as_ref().is_ok_and(|one| one.group.is_some()));
         if shared.clone().any(|(_, options)| options.no_local) {
-            // MQTT 5.0 §3.8.3.1 forbids this option in a shared subscription.
+            // MQTT 5.0 §3.8.3.1 forbids the No Local option in a shared subscription.
             return self.end(view, stream, ReasonCode::ProtocolError);
         }
         if shared.next().is_none() || client.fence.is_some() || !may_share(view, client) {
@@ -57,7 +64,8 @@ impl Broker {
         self.propose(Waiting::Share(stream), command);
     }
 
-    /// Continues with the client's SUBSCRIBE after the log has decided about its session.
+    /// Called when the cluster has created a session for the client's shared subscriptions, or has
+    /// refused to. On success, the broker resumes the client's postponed SUBSCRIBE.
     pub(super) fn opened_for_sharing(
         &mut self,
         view: BrokerView<'_>,
@@ -77,7 +85,8 @@ impl Broker {
         self.settle(view, stream);
     }
 
-    /// Gives a message that does not pass the log to one connected member of each group.
+    /// Delivers a message to one connected member of each matching shared subscription group. This
+    /// is used for messages that bypass the Raft log.
     pub(super) fn share_out(&mut self, view: BrokerView<'_>, message: &Arc<Message>) {
         for ShareGroup { share, members } in view.state.share_groups(&message.topic) {
             let own = self.config.node;
@@ -109,7 +118,8 @@ impl Broker {
         }
     }
 
-    /// Delivers a message at QoS 0 to the member of a group with this session name.
+    /// Delivers a message at QoS 0 to one member of the shared subscription `share`. `name`
+    /// identifies the recipient's session (`account/client ID`).
     pub(super) fn deliver_to_member(
         &mut self,
         view: BrokerView<'_>,

@@ -1,6 +1,7 @@
-//! Handles the packets SUBSCRIBE and UNSUBSCRIBE. A filter can match topics that the account cannot
-//! see. The broker therefore checks each message before its delivery. If the account can see none
-//! of the matching topics, the broker refuses the filter.
+//! Handles SUBSCRIBE and UNSUBSCRIBE packets. A topic filter can match topics that the client's
+//! account is not allowed to read. The broker therefore checks the account's permissions for each
+//! message before delivering it. The broker accepts a subscription only if the account is allowed
+//! to read at least one topic that the filter could match.
 
 use std::sync::Arc;
 
@@ -19,17 +20,18 @@ use super::shared::may_share;
 use super::{Broker, BrokerView, Note, Waiting};
 use crate::input::StreamId;
 
-/// Maximum number of subscriptions of a transient session. A transient session ends with its
-/// connection.
+/// Maximum number of subscriptions of a transient session. A transient session is one that ends
+/// when the client disconnects.
 const TRANSIENT_MAX: usize = 10_000;
 
-/// A new subscription for which the client gets retained messages after the SUBACK.
+/// A new subscription that is waiting for its retained messages. The broker sends these messages
+/// after the SUBACK.
 #[derive(Clone, Debug)]
 pub(crate) struct WantsRetained {
     filter: TopicFilter,
     qos: Qos,
     identifier: Option<u32>,
-    /// The last topic that the client has got.
+    /// The topic of the last retained message that was queued for the client.
     after: String,
 }
 
@@ -116,8 +118,9 @@ impl Broker {
         self.change_subscriptions(view, stream, ack, Vec::new(), Vec::new(), remove);
     }
 
-    /// Acknowledges a change of a client's subscriptions. The log must first decide about shared
-    /// subscriptions, and about all subscriptions of a persistent session.
+    /// Acknowledges a client's SUBSCRIBE or UNSUBSCRIBE. If the change affects a shared
+    /// subscription or a persistent session, the broker first waits for the cluster to commit the
+    /// change.
     fn change_subscriptions(
         &mut self,
         view: BrokerView<'_>,
@@ -179,8 +182,8 @@ impl Broker {
         may_match.then_some(subscription.filter).ok_or(ReasonCode::NotAuthorized)
     }
 
-    /// Returns the filter, or an error if the client already has too many subscriptions. A client
-    /// can always replace one of its subscriptions.
+    /// Returns the filter, or an error if the client already has too many subscriptions. Replacing
+    /// an existing subscription is allowed even when the client has reached its limit.
     fn with_room(
         &self,
         stream: StreamId,
@@ -198,7 +201,7 @@ impl Broker {
         if has_room { Ok(filter) } else { Err(ReasonCode::QuotaExceeded) }
     }
 
-    /// Adds a subscription of a client. If the client already has a subscription with the same
+    /// Adds a subscription for a client. If the client already has a subscription with the same
     /// filter, the new one replaces it.
     ///
     /// * Returns whether the client already had a subscription with this filter.
@@ -234,7 +237,7 @@ impl Broker {
         }
     }
 
-    /// Gives a client a subscription of its stored session.
+    /// Restores one subscription from a client's persistent session.
     pub(super) fn restore_subscription(
         &mut self,
         view: BrokerView<'_>,
@@ -262,8 +265,9 @@ impl Broker {
         self.pump(view, stream);
     }
 
-    /// Fills up to half of a client's queue with the retained messages that it is owed. Returns
-    /// whether the queue has grown.
+    /// Queues the retained messages that a client has yet to receive for its new subscriptions.
+    /// This method stops adding messages as soon as the client's queue is at least half full.
+    /// Returns whether any message was queued.
     pub(super) fn load_retained(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
         let Some(client) = self.clients.get_mut(&stream) else { return false };
         let Some(identity) = &client.identity else { return false };
@@ -291,7 +295,8 @@ impl Broker {
             }
             first.remove();
         }
-        // An emptied map would keep its memory.
+        // Removing the entries one by one leaves the map's memory allocated, whereas `clear` frees
+        // it.
         client.owed.clear();
         loaded
     }
@@ -308,7 +313,8 @@ fn stored(text: &str, subscribed: &Subscribed) -> MqttSubscription {
     }
 }
 
-/// Reads a subscription from the replicated state; `None` if the subscription is no longer valid.
+/// Builds an in-memory subscription from a subscription stored in the replicated state. Returns
+/// `None` if the subscription is no longer valid.
 fn restored(wanted: &MqttSubscription) -> Option<Subscribed> {
     let retain_handling = match wanted.retain_handling {
         1 => RetainHandling::SendIfNew,

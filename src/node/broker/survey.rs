@@ -1,5 +1,5 @@
-//! Answers an operator's questions about clients and routes. Most questions go to all nodes, and
-//! the answer names the nodes that have stayed silent.
+//! Handles an operator's API queries about MQTT clients and routes. Most queries are sent to all
+//! nodes. The API response lists any nodes that did not respond.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,53 +21,58 @@ use crate::effect::Effect;
 use crate::input::CallId;
 use crate::liveness::name_of;
 
-/// Time that the other nodes have for their reports.
+/// How long this node waits for the other nodes to respond to a query.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Maximum number of questions that wait for other nodes.
+/// Maximum number of operator queries that can be waiting for responses from other nodes at the
+/// same time.
 const SURVEYS_MAX: usize = 64;
-/// Maximum number of rows in one part of the route table.
+/// Maximum number of MQTT routes in one page of an API response.
 const ROUTES_MAX: usize = 1_000;
 
-/// An operator's question to the broker.
+/// An operator's query to the broker.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Query {
-    /// List a page of the clients whose session names contain `search`.
+    /// List one page of MQTT clients. A client is included only if its session name
+    /// (`account/client ID`) contains the search text.
     #[n(0)]
     Clients {
-        /// Text in lower case.
+        /// The text to search for, in lower case.
         #[n(0)]
         search: String,
-        /// Number of clients before the page.
+        /// Number of matching clients to skip.
         #[n(1)]
         offset: u32,
         /// Maximum number of clients on the page.
         #[n(2)]
         limit: u32,
     },
-    /// Disconnect the client with this user name and this client identifier.
+    /// Disconnect the client that has this user name and client identifier.
     #[n(1)]
     Kick(#[n(0)] String, #[n(1)] String),
     /// Compare the route tables of all nodes.
     #[n(2)]
     Check,
-    /// List this node's route table behind a filter.
+    /// List the MQTT routes that this node knows, starting after the given topic filter.
     #[n(3)]
     Routes(#[n(0)] String),
 }
 
-/// One node's part of an answer.
+/// One node's response to an operator's query.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Report {
     total: u32,
     clients: Vec<MqttClient>,
-    /// The node's copies of routes, by the raft ids of their owners.
+    /// This node stores a copy of each peer's topic filters. This map summarises each peer's topic
+    /// filters, as stored on this node, with a count and a checksum. The key is the peer's Raft ID.
     tallies: BTreeMap<u64, Tally>,
-    /// What each node must have of this node's routes.
+    /// Every node stores a copy of this node's topic filters. For each peer, this map holds the
+    /// expected count and checksum of the topic filters that the peer has copied from this node.
+    /// The key is the Raft ID of the node that stores the copy.
     due: BTreeMap<u64, Tally>,
 }
 
-/// A question that waits for other nodes.
+/// An operator's query that is waiting for responses from other nodes.
 #[derive(Debug)]
 pub(super) struct Survey {
     call: CallId,
@@ -81,14 +86,16 @@ fn count(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
-/// Returns the names of the members that `is_there` does not select.
+/// Returns the names of the absent cluster members. The `is_there` predicate decides whether a
+/// member is present.
 fn absent(state: &State, is_there: impl Fn(NodeId) -> bool) -> Vec<String> {
     let members = state.live_members().filter(|(id, _)| !is_there(*id));
     members.map(|(_, one)| one.plate.name.clone()).collect()
 }
 
 impl Broker {
-    /// Answers an API call, at once or after the other nodes have reported.
+    /// Handles an API call. A query for the route table is answered immediately. For all other
+    /// queries, the broker first collects results from the other nodes.
     pub fn handle_call(&mut self, view: BrokerView<'_>, call: CallId, query: Query) {
         let result = if let Query::Routes(after) = &query {
             Ok(Outcome::MqttRoutes(self.routes_after(view, after)))
@@ -131,7 +138,8 @@ impl Broker {
         self.finish_surveys(view);
     }
 
-    /// Answers the calls whose reports are complete, or whose time is over.
+    /// Sends the API response for each finished query. A query is finished when all nodes have
+    /// responded or its timeout has expired.
     pub(super) fn finish_surveys(&mut self, view: BrokerView<'_>) {
         let is_over = |one: &Survey| one.awaited.is_empty() || one.until <= view.now.instant;
         for (_, survey) in self.surveys.extract_if(.., |_, one| is_over(one)) {
@@ -209,7 +217,7 @@ fn describe(state: &State, client: &Client) -> Option<MqttClient> {
 }
 
 impl Survey {
-    /// Combines the reports of the nodes.
+    /// Combines the results from all nodes into one API response.
     fn sum(self, state: &State) -> Result<Outcome, ApiError> {
         let unanswered = absent(state, |id| self.reports.contains_key(&id));
         let total_count = self.reports.values().map(|one| one.total).fold(0, u32::saturating_add);

@@ -1,5 +1,5 @@
-//! Tests the MQTT broker with the bytes that MQTT clients send. The tests apply proposed commands
-//! to a real replicated state.
+//! Tests the MQTT broker by feeding it the raw bytes that MQTT clients send. The tests apply the
+//! broker's proposals to a real instance of the replicated state machine.
 
 use std::collections::BTreeMap;
 
@@ -27,21 +27,22 @@ const ACCOUNT: &str = "plant";
 const PASSWORD: &str = "a good password";
 const NODE: NodeId = NodeId(1);
 
-/// A broker, its clients, and a log. The log decides a proposal only when the test demands it.
+/// A test fixture with a broker, its clients, and a mock Raft log. The mock log commits a proposal
+/// only when the test tells it to.
 struct Bench {
     broker: Broker,
     state: State,
     index: u64,
     millis: u64,
     peers: BTreeMap<StreamId, Peer>,
-    /// Proposals that the log has not decided yet.
+    /// Proposals that have not been committed yet.
     proposed: Vec<Proposal>,
     /// Rows of the event log that are on the node's disk.
     rows: Vec<EventRow>,
 }
 
 impl Bench {
-    /// Creates a broker that allows clients to connect.
+    /// Creates a fixture whose broker is ready to accept clients.
     fn serving() -> Self {
         let mut bench = Self::starting();
         bench.broker.set_serving(true);
@@ -97,7 +98,7 @@ impl Bench {
         bench
     }
 
-    /// Adds an MQTT account with the same password as the first account.
+    /// Adds an MQTT account with the password `PASSWORD`.
     fn account(&mut self, name: &str, scope: MqttScope, can_publish: bool) {
         let password = PasswordHash::Sha256(Sha256::digest(PASSWORD.as_bytes()).into());
         let (name, created_at) = (name.to_owned(), WallTime::UNIX_EPOCH);
@@ -118,7 +119,8 @@ impl Bench {
         self.settle();
     }
 
-    /// Applies a log entry to the state and informs the broker about the result, as the node does.
+    /// Applies a log entry to the replicated state and passes the results to the broker, as a real
+    /// node would.
     fn apply(&mut self, proposals: Vec<Proposal>) {
         self.index += 1;
         let now = self.now();
@@ -137,7 +139,7 @@ impl Bench {
         }
     }
 
-    /// Lets the log decide all proposals, each in its own entry, until no proposal is left.
+    /// Commits each pending proposal in its own log entry, and repeats until no proposals are left.
     fn decide(&mut self) {
         while !self.proposed.is_empty() {
             for proposal in core::mem::take(&mut self.proposed) {
@@ -146,7 +148,7 @@ impl Bench {
         }
     }
 
-    /// Lets all proposals to the log fail.
+    /// Makes all pending proposals fail with the error `why`.
     fn fail(&mut self, why: ProposalError) {
         for proposal in core::mem::take(&mut self.proposed) {
             let request = proposal.request;
@@ -156,21 +158,21 @@ impl Bench {
         }
     }
 
-    /// Advances the clock, and then lets the broker do the work that is due.
+    /// Advances the clock, and then calls the broker's timeout handler.
     fn pass(&mut self, millis: u64) {
         self.millis += millis;
         self.with(Broker::handle_timeout);
     }
 
-    /// Connects a client on the stream `number`.
+    /// Connects a client, using `number` as the stream ID.
     fn open(&mut self, number: u64, config: ClientConfig) {
         let (stream, now) = (StreamId(number), self.now().instant);
         self.peers.insert(stream, Peer::new(now, config));
         self.with(|broker, view| broker.handle_opened(view, stream, origin()));
     }
 
-    /// Connects a client again. The old connection is the stream `before`, and the new one is the
-    /// stream `number`. After the client has connected again, the log decides all proposals.
+    /// Reconnects a client, and then commits all pending proposals. The client moves from the
+    /// connection with ID `before` to a new connection with ID `number`.
     fn reconnect(&mut self, before: u64, number: u64) {
         self.come_back(before, number);
         self.decide();
@@ -184,7 +186,7 @@ impl Bench {
         self.with(|broker, view| broker.handle_opened(view, stream, origin()));
     }
 
-    /// Connects a client as [`Self::open`] does, and waits until the broker has accepted the
+    /// Connects a client like [`Self::open`], and then waits until the broker has accepted the
     /// connection.
     ///
     /// * Returns whether the client already had a session.
@@ -200,7 +202,8 @@ impl Bench {
         self.peers.get_mut(&StreamId(number)).unwrap()
     }
 
-    /// Runs `act` for a client, and then transfers the resulting bytes.
+    /// Calls `act` on a client, and then delivers the resulting traffic between the client and the
+    /// broker.
     fn act(&mut self, number: u64, act: impl FnOnce(&mut Peer, Instant)) {
         let now = self.now().instant;
         act(self.peer(number), now);
@@ -223,8 +226,8 @@ impl Bench {
         });
     }
 
-    /// Returns the client's new messages since the last call, for example `m1`, `m1 dup` or `m1
-    /// retained`.
+    /// Returns the messages that the client has received since the last call, formatted like `m1`,
+    /// `m1 dup` or `m1 retained`.
     fn heard(&mut self, number: u64) -> Vec<String> {
         let mut heard = Vec::new();
         while let Some(event) = self.peer(number).poll_event() {
@@ -340,7 +343,8 @@ fn a_3_1_1_client_is_sent_away_when_its_message_finds_no_room_and_says_it_again_
     bench.publish(2, "plant/a", "m1");
     bench.fail(ProposalError::DiskFull);
     assert!(!bench.peer(2).is_connected(), "it cannot be told otherwise");
-    // The client publishes m2 while it is disconnected, so m2 waits for the next connection.
+    // The client is offline, so its `publish` call only buffers message m2 until the client
+    // reconnects.
     bench.publish(2, "plant/a", "m2");
     bench.reconnect(2, 3);
     assert_eq!(bench.heard(1), ["m1", "m2"]);
@@ -368,11 +372,11 @@ fn a_5_0_client_is_told_that_its_message_finds_no_room_and_stays() {
 #[test]
 fn what_the_log_did_not_take_is_told_again_before_what_came_later() {
     let mut bench = with_m1_heard_by(lasting("listener"));
-    // The client has acknowledged m1 and disconnects. The disk is full, so the log records neither
-    // the acknowledgement nor the disconnection.
+    // The client has acknowledged message m1, and now disconnects. The broker tries to commit the
+    // acknowledgement and the disconnect, but both proposals fail because the disk is full.
     bench.act(1, Peer::disconnect);
     bench.fail(ProposalError::DiskFull);
-    // The log has free space again. The client reconnects before the broker retries its failed
+    // The disk has free space again. The client reconnects before the broker retries its failed
     // proposals.
     bench.publish(2, "plant/a", "m2");
     bench.come_back(1, 3);
@@ -419,14 +423,15 @@ fn a_retained_message_reaches_who_subscribes_while_it_is_on_its_way() {
     bench.connect(1, config(Version::V5, "publisher"));
     bench.connect(2, lasting("listener"));
     bench.subscribe(2, "plant/#");
-    // The log contains the subscription before the message, so the client gets the message.
+    // The cluster commits the subscription first and the message second, so the client receives the
+    // message.
     bench.say(1, "plant/a", "m1", Qos::AtLeastOnce, true);
     bench.decide();
     assert_eq!(bench.heard(2), ["m1"]);
 }
 
-/// Returns a broker with two clients. The client on stream 2 has published m1, and the client on
-/// stream 1 has received it.
+/// Returns a fixture with two connected clients. Client 2 has published message m1, and client 1
+/// has received it.
 fn with_m1_heard_by(listener: ClientConfig) -> Bench {
     let mut bench = Bench::serving();
     bench.connect(1, listener);
@@ -438,8 +443,9 @@ fn with_m1_heard_by(listener: ClientConfig) -> Bench {
     bench
 }
 
-/// Returns a broker whose client has received m1 and has disconnected without an acknowledgement.
-/// The client has a persistent session. The log has decided nothing since the client disconnected.
+/// Returns a fixture in which message m1 is unacknowledged. A client received the test message
+/// "m1", and then its connection was closed. The client has a persistent session. No proposal has
+/// been committed since the client disconnected.
 fn with_m1_under_way() -> Bench {
     let slow = ClientConfig { auto_acknowledge: false, ..lasting("listener") };
     let mut bench = with_m1_heard_by(slow);
@@ -450,7 +456,7 @@ fn with_m1_under_way() -> Bench {
 #[test]
 fn a_message_under_way_is_marked_so_after_a_connection_that_the_log_opened_too_late() {
     let mut bench = with_m1_under_way();
-    // The client connects and disconnects again before the log decides anything.
+    // The client reconnects and disconnects again before any proposal is committed.
     bench.come_back(1, 3);
     bench.with(|broker, view| broker.handle_closed(view, StreamId(3)));
     bench.come_back(3, 4);
@@ -461,8 +467,10 @@ fn a_message_under_way_is_marked_so_after_a_connection_that_the_log_opened_too_l
 #[test]
 fn what_a_client_has_acknowledged_here_does_not_come_again_after_it_was_elsewhere() {
     let mut bench = with_m1_heard_by(lasting("listener"));
-    // Another node opens the session before the log receives the acknowledgement of m1. The log
-    // therefore refuses the acknowledgement, and m1 stays in the queue.
+    // The client has acknowledged message m1, but the acknowledgement is not committed yet. Another
+    // node now takes over the client's session. The state machine rejects the acknowledgement,
+    // because only the node that owns a client's session can acknowledge its messages. Message m1
+    // therefore stays in the session's queue.
     let client_id = format!("{ACCOUNT}/listener");
     bench.apply(vec![opened_elsewhere(&client_id)]);
     bench.with(|broker, view| broker.handle_closed(view, StreamId(1)));

@@ -1,8 +1,9 @@
-//! The broker's proposals to the log, and the clients that wait for the log's replies.
+//! Tracks the broker's pending Raft proposals, and the clients that are waiting for the results.
 //!
-//! If the log does not accept a message, either the broker or the client repeats it. A repeated
-//! message still reaches the log before later messages. The broker acknowledges the message only
-//! after the log has decided it.
+//! If the cluster fails to commit an MQTT message, either the broker or the publishing client
+//! retries. Retries preserve order: a retried message reaches the Raft log before any messages
+//! published after it. The broker acknowledges such a message only after the cluster has committed
+//! or rejected it.
 
 use std::collections::BTreeSet;
 
@@ -18,43 +19,46 @@ use crate::effect::Effect;
 use crate::input::{ProposalError, StreamId};
 use crate::metrics::Metrics;
 
-/// Pause before the broker repeats a failed proposal to the log.
+/// Delay before the broker retries a failed Raft proposal.
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 
-/// Who must be notified when the log has decided a proposal.
+/// Says which MQTT client, if any, is waiting for the result of a Raft proposal.
 #[derive(Debug)]
 pub(super) enum Waiting {
-    /// A client waits until the log has opened its session.
+    /// A client is waiting for the cluster to open its session.
     Open(StreamId),
-    /// A connecting client waits until the log has stored its will.
+    /// A connecting client is waiting for the cluster to store its will.
     Will(StreamId),
-    /// A transient client waits until the log has opened a session for its shared subscriptions.
+    /// A client without a persistent session has requested a shared subscription. The client is
+    /// waiting for the cluster to create a session for it in the replicated state.
     Share(StreamId),
-    /// A client waits for the acknowledgement of a message that it has published.
+    /// A client is waiting for the broker to acknowledge its PUBLISH.
     Publish { stream: StreamId, packet_id: PacketId, qos: Qos },
-    /// A client has published a QoS 2 message, and its connection has ended before the log has
-    /// decided the message. The client's session continues.
+    /// A client published a QoS 2 message, but disconnected while the message was waiting to be
+    /// committed. The client's session outlives the connection.
     Left { name: String, packet_id: PacketId },
-    /// A client waits for the acknowledgement of its SUBSCRIBE or UNSUBSCRIBE.
+    /// A client is waiting for the broker to acknowledge its SUBSCRIBE or UNSUBSCRIBE.
     Subscribe { stream: StreamId, ack: Box<Packet>, retained: Vec<WantsRetained> },
-    /// A QoS 1 message that is also a downlink needs two proposals. `Beside` stands for the
-    /// proposal that puts the message into the queues of persistent sessions. The client gets its
-    /// answer after the log has decided the proposal that queues the downlink.
+    /// A client has requested a LoRaWAN downlink with a QoS 1 PUBLISH. The pending proposal adds
+    /// the MQTT message to the queues of persistent sessions. A separate proposal adds the downlink
+    /// to the device's queue. The client's PUBACK depends on the result of the proposal that queues
+    /// the downlink.
     Beside { stream: StreamId, packet_id: PacketId },
-    /// No client waits for the reply. If the log does not accept the proposal, the broker repeats
-    /// it.
+    /// No client is waiting for the result. If the cluster fails to commit the proposal, the broker
+    /// retries it.
     Nobody,
 }
 
-/// Returns whether the broker drops `command` if the log does not accept it. The broker does not
-/// repeat a QoS 0 message, because the copy might replace a newer retained message.
+/// Returns whether the broker drops `command` instead of retrying it after a failed proposal. The
+/// broker never retries a QoS 0 message. A late retry of a retained QoS 0 message could overwrite a
+/// newer retained message on the same topic.
 fn is_lossy(command: &Command) -> bool {
     matches!(command, Command::PublishMessage(message) if message.qos == 0)
 }
 
 impl Broker {
-    /// Handles the reply of the log to a proposal. Returns false if the proposal did not come from
-    /// the broker.
+    /// Handles the replicated state machine's reply to a committed proposal. Returns false if the
+    /// proposal did not come from the broker.
     pub fn handle_reply(
         &mut self,
         view: BrokerView<'_>,
@@ -73,9 +77,10 @@ impl Broker {
         true
     }
 
-    /// Returns whether this was the publisher's last attempt to send the message. For example, if a
-    /// client with MQTT 3.1.1 repeats a message, the broker acknowledges the copy even if the log
-    /// refuses it.
+    /// Returns whether this was the publisher's last attempt to send the message. If the cluster
+    /// refuses to store a message, an MQTT 3.1.1 client gets only one retry. If the retry fails
+    /// too, the broker acknowledges the message anyway, to stop the client from resending it
+    /// forever.
     fn is_last_word(&self, waiting: &Waiting) -> bool {
         match waiting {
             Waiting::Nobody => true,
@@ -155,18 +160,19 @@ impl Broker {
         match waiting {
             Waiting::Open(stream) => self.refuse(view, stream, ReasonCode::ServerUnavailable),
             Waiting::Will(stream) => self.will_decided(view, stream),
-            // The broker disconnects the client, so that the client sends this message and all
-            // later ones again. If the node repeated the proposal itself, later messages could
-            // reach the log first.
+            // The broker disconnects the client. After reconnecting, the client resends this
+            // message and all later unacknowledged messages in order. The broker must leave the
+            // retry to the client. If the broker retried this message itself, the client's later
+            // messages might be committed during the retry delay and overtake it.
             Waiting::Publish { stream, qos: Qos::AtLeastOnce, .. }
                 if matches!(why, ProposalError::NoQuorum | ProposalError::Unknown) =>
             {
                 self.end(view, stream, ReasonCode::ServerUnavailable);
             }
             Waiting::Publish { stream, packet_id, qos } => match why {
-                // The log might still accept the message. The broker repeats the proposal under the
-                // same request id, so that the log accepts the message only once. The client gets
-                // its answer after the log has decided.
+                // The cluster might still commit the failed proposal. The broker retries with the
+                // same request ID, so the message is applied at most once. The broker acknowledges
+                // the message after the cluster has committed or rejected it.
                 ProposalError::Unknown | ProposalError::NoQuorum => {
                     let waiting = Waiting::Publish { stream, packet_id, qos };
                     self.tell_again(view, request, waiting, command);
@@ -196,15 +202,16 @@ impl Broker {
             {
                 self.tell_again(view, request, Waiting::Nobody, command);
             }
-            // If the log accepts the message later, the broker delivers it then.
+            // If the cluster commits the message after all, the broker delivers it at that point.
             Waiting::Beside { .. } | Waiting::Nobody if why == ProposalError::Unknown => {}
             Waiting::Beside { .. } | Waiting::Nobody => self.tell_unkept(view, &command),
         }
     }
 
-    /// Lets the log decide the last messages of a client that has disconnected. The client's
-    /// session has ended with the connection. A client whose session has ended does not send its
-    /// messages again.
+    /// Makes the broker responsible for a disconnected client's uncommitted messages. From now on,
+    /// the broker retries these messages itself instead of relying on the client to resend them.
+    /// Call this if the client's session ended together with its connection. A client whose session
+    /// has ended will not resend its messages.
     pub(super) fn leave_behind(&mut self, gone: StreamId) {
         for (waiting, _) in self.waiting.values_mut() {
             if let Waiting::Publish { stream, .. } | Waiting::Beside { stream, .. } = waiting
@@ -215,12 +222,14 @@ impl Broker {
         }
     }
 
-    /// Withdraws a disconnected client's QoS 1 messages that the log has not decided. The client
-    /// sends the withdrawn messages again, and the log must not decide an old copy after a new one.
-    /// Messages with QoS 2 are not withdrawn, because the session remembers which of them were
-    /// received.
+    /// Cancels the pending Raft proposals for QoS 1 messages from a client that has disconnected.
+    /// The client will resend these messages after it reconnects. If the proposals were not
+    /// cancelled, a message from the old connection could be committed after the resent messages,
+    /// which would break the message order. Proposals for QoS 2 messages are not cancelled. The
+    /// broker remembers the packet ID of each QoS 2 message, so it recognises a resent copy as a
+    /// duplicate and ignores it.
     ///
-    /// * `kept`: the name of the client's session, if the session continues.
+    /// * `kept`: the name of the client's session, if the session outlives the connection.
     pub(super) fn withdraw(&mut self, view: BrokerView<'_>, gone: StreamId, kept: Option<&str>) {
         let unanswered = |waiting: &Waiting| {
             if let Waiting::Publish { stream, packet_id, qos: Qos::AtLeastOnce } = waiting
@@ -254,8 +263,9 @@ impl Broker {
         }
     }
 
-    /// Returns whether a repeated QoS 2 message still waits for the decision of the log. The client
-    /// gets its answer after the log has decided the message.
+    /// Returns whether the original of a resent QoS 2 message is still waiting to be committed. In
+    /// that case, the broker waits until the cluster has committed or rejected the original
+    /// message, and then acknowledges the resent copy.
     pub(super) fn is_undecided(&mut self, of: StreamId, name: &str, packet: PacketId) -> bool {
         for (waiting, _) in self.waiting.values_mut() {
             match waiting {
@@ -284,8 +294,9 @@ impl Broker {
         false
     }
 
-    /// Forgets a QoS 2 message that the log has refused after its client had disconnected. If the
-    /// client sends the message again, it counts as a new message.
+    /// Removes a QoS 2 message's packet ID from the publisher's session. Called when the cluster
+    /// refuses to store a QoS 2 message whose publisher has already disconnected. If the client
+    /// resends the message, the broker treats it as a new message.
     fn forget_received(&mut self, name: &str, packet_id: PacketId) {
         if let Some(parked) = self.parked.get_mut(name) {
             parked.forget_received(packet_id);
@@ -315,9 +326,10 @@ impl Broker {
         self.again_at.get_or_insert(view.now.instant + AGAIN_AFTER);
     }
 
-    /// Proposes a command to the log under a new request id. The new proposal waits behind failed
-    /// proposals that the broker must repeat. The log thus gets all proposals in order, for example
-    /// the end of a connection before the start of the next one.
+    /// Proposes a command to the cluster with a new request ID. If failed proposals are waiting to
+    /// be retried, the new proposal is queued behind them. This keeps the proposals in order. For
+    /// example, the cluster must close a client's old connection before it records the client's new
+    /// connection.
     pub(super) fn propose(&mut self, waiting: Waiting, command: Command) {
         let mut name = [0; 16];
         self.rng.fill_bytes(&mut name);

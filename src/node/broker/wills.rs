@@ -1,8 +1,11 @@
-//! Publishes the wills of clients whose connections have broken.
+//! Publishes the wills of MQTT clients that have lost their connection.
 //!
-//! A will enters the log before the CONNACK, and the log publishes it once, on all nodes. The
-//! leader asks for the wills of a node that has died. A node publishes a will by itself if the log
-//! does not have it. Source: MQTT 5.0 §3.1.2.5, §3.1.3.2.2.
+//! The broker commits a client's will to the Raft log before it sends the CONNACK. A later log
+//! entry triggers the will exactly once, and every node then delivers the will to its own
+//! subscribers. If a node dies, the Raft leader proposes publishing the wills of that node's
+//! clients. If the cluster could not commit a client's Last Will, only the client's node has a
+//! copy. In that case, the client's node publishes the will message directly when it loses the
+//! connection to the client. Source: MQTT 5.0 §3.1.2.5, §3.1.3.2.2.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +21,19 @@ use super::{Broker, BrokerView, Waiting};
 use crate::command_down;
 use crate::input::StreamId;
 
-/// Maximum number of wills of dead nodes that the leader asks for in one look.
+/// Maximum number of Last Will messages that the leader tries to publish in one call to
+/// `publish_orphaned_wills`.
 const ORPHANS_PER_LOOK: usize = 1_000;
-/// Time after which the leader asks for a will again.
+/// The leader publishes will messages on behalf of dead nodes. If a Last Will is still unpublished
+/// after this delay, the leader tries again.
 const ORPHAN_AGAIN: Duration = Duration::from_secs(60);
 
-/// The will of a client of this node.
+/// The will of a client that connected to this node.
 #[derive(Debug)]
 pub(crate) struct LastWill {
     pub(super) will: Will,
     pub(super) identity: std::sync::Arc<Identity>,
-    /// Whether this node has seen the will in the log.
+    /// Whether this will message has appeared in this node's copy of the replicated state.
     pub(super) logged: bool,
 }
 
@@ -37,7 +42,9 @@ impl LastWill {
         view.state.will(&self.identity.name).is_some_and(|one| one.stamp == self.identity.stamp)
     }
 
-    /// Follows the log. Returns whether the log has removed the will.
+    /// Updates `self.logged`, which says whether the replicated state contains this will message.
+    /// Returns true if this will message has been removed from the replicated state since the
+    /// previous call.
     fn has_ended(&mut self, view: BrokerView<'_>) -> bool {
         let is_in = self.is_in(view);
         core::mem::replace(&mut self.logged, is_in) && !is_in
@@ -45,8 +52,11 @@ impl LastWill {
 }
 
 impl Broker {
-    /// Returns the command that stores the will of a connecting client, or that ends the will of
-    /// its previous connection.
+    /// Returns the command that stores a connecting client's will. A client that connects without a
+    /// Last Will might still have one stored from its previous connection. In that case, the
+    /// returned command removes the old Last Will. The old Last Will is published before it is
+    /// removed. Publishing is skipped only if the Last Will has a delay and the client resumes its
+    /// session.
     pub(super) fn will_command(
         &self,
         view: BrokerView<'_>,
@@ -58,7 +68,10 @@ impl Broker {
         if !self.quorum || view.state.feature_level() < BROKER_LEVEL {
             return None;
         }
-        // The log cannot read a downlink out of a will, so such a will stays on this node.
+        // Publishing to a `command/down` topic normally enqueues a downlink. If the replicated
+        // state machine published a Last Will to a `command/down` topic, no downlink would be
+        // enqueued. This node therefore keeps such a will message in memory and does not replicate
+        // it.
         let is_plain = |will: &&Will| command_down::parse_topic(will.topic.as_str()).is_none();
         let Some(will) = client.will.as_ref().map(|last| &last.will).filter(is_plain) else {
             let old = view.state.will(name)?;
@@ -77,7 +90,8 @@ impl Broker {
         Some(Command::SetWill { will, resumes })
     }
 
-    /// Publishes a will after its delay, or at the end of the session if that is earlier.
+    /// Schedules a will to be published when its Will Delay Interval has elapsed or the session
+    /// expires, whichever comes first.
     pub(super) fn will_is_due(
         &mut self,
         view: BrokerView<'_>,
@@ -93,7 +107,7 @@ impl Broker {
         self.wills.insert(last.identity.name.clone(), (at, last));
     }
 
-    /// Publishes the wills whose delay is over.
+    /// Publishes the wills whose delay has elapsed.
     pub(super) fn publish_delayed_wills(&mut self, view: BrokerView<'_>) {
         if self.wills_at.is_none_or(|at| at > view.now.instant) {
             return;
@@ -105,8 +119,9 @@ impl Broker {
         self.wills_at = self.wills.values().map(|(at, _)| *at).min();
     }
 
-    /// Ends the delayed will of a client that connects again, or whose session ends. The will is
-    /// published unless the session goes on.
+    /// Ends the delay of a pending Last Will early. Call this when the client reconnects or its
+    /// session ends. The will is discarded if the client resumes its session (`goes_on`), and is
+    /// published otherwise.
     pub(super) fn session_taken_up(&mut self, view: BrokerView<'_>, name: &str, goes_on: bool) {
         if let Some((_, last)) = self.wills.remove(name) {
             self.end_will(view, last, !goes_on);
@@ -119,8 +134,9 @@ impl Broker {
             return;
         }
         let LastWill { will, identity, logged } = last;
-        // Even without a quorum, only the log decides. The client may be connected elsewhere by
-        // now.
+        // A replicated will message must be published through the Raft log, even if the node has to
+        // wait for a quorum. Publishing locally could wrongly announce that the client is offline,
+        // because the client might already have reconnected to another node.
         if logged {
             self.ask_end(&identity.name, identity.stamp, publish);
         }
@@ -137,7 +153,8 @@ impl Broker {
         );
     }
 
-    /// Follows the log after it has stored or removed the will of a client.
+    /// Updates the broker after a client's will has been added to or removed from the replicated
+    /// state.
     pub(super) fn will_changed(&mut self, view: BrokerView<'_>, name: &str) {
         if self.wills.get_mut(name).is_some_and(|(_, last)| last.has_ended(view)) {
             self.wills.remove(name);
@@ -149,22 +166,25 @@ impl Broker {
             let has_ended = client.will.take_if(|last| last.has_ended(view)).is_some();
             is_needed |= client.will.as_ref().is_some_and(|last| last.logged);
             if has_ended {
-                // Subscribers believe that the client has gone. With a new connection, the client
-                // announces itself again.
+                // The cluster has published this client's will message, although the client is
+                // still connected. Subscribers now wrongly believe that the client is offline.
+                // Force a reconnect so that the client can announce that it is online again, as
+                // clients typically do when they connect.
                 self.end(view, stream, ReasonCode::SessionTakenOver);
             }
         }
-        // The connection can end before its will has reached the log.
+        // A client can disconnect before its will is committed. If that happens, the stored will
+        // message is obsolete and must be discarded.
         let is_own = |one: &&MqttWill| (one.stamp.node, one.boot) == (self.config.node, self.boot);
         if let Some(will) = view.state.will(name).filter(is_own).filter(|_| !is_needed) {
             self.ask_end(name, will.stamp, false);
         }
     }
 
-    /// On the leader, publishes the wills of nodes that have died, restarted or left. Call this
-    /// once a second.
+    /// Runs on the Raft leader, and publishes the wills of clients whose node has died, restarted
+    /// or left the cluster. Call this once a second.
     ///
-    /// * `dead`: the members whose processes count as ended.
+    /// * `dead`: the cluster members that are presumed to have crashed.
     pub fn publish_orphaned_wills(&mut self, view: BrokerView<'_>, dead: &[NodeId]) {
         let alive = view.state.live_members().filter(|(id, _)| !dead.contains(id));
         let boots: BTreeMap<NodeId, u64> = alive.map(|(id, one)| (id, one.boot)).collect();

@@ -1,13 +1,14 @@
-//! Encodes the context of a reception or of a downlink. Messages do not contain empty contexts. A
-//! message without a context has the encoding of older versions of Tern, which do not know
-//! contexts.
+//! CBOR encoding for the `context` field of uplinks and downlinks. The field holds opaque bytes
+//! that only the code for the gateway's protocol interprets. If the `context` field is empty, it is
+//! omitted from the encoded message. Older versions of Tern have no `context` field, so omitting it
+//! produces exactly the encoding that they use.
 
 use bytes::Bytes;
 use lorawan::CONTEXT_LEN_MAX;
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
 
-/// Encodes a non-empty context.
+/// Encodes a non-empty `context` field as a CBOR byte string.
 pub(super) fn encode<C, W: minicbor::encode::Write>(
     context: &Bytes,
     encoder: &mut Encoder<W>,
@@ -16,9 +17,9 @@ pub(super) fn encode<C, W: minicbor::encode::Write>(
     encoder.bytes(context)?.ok()
 }
 
-/// Reads a context. The value null means an empty context.
+/// Decodes a `context` field. A CBOR null is decoded as an empty byte string.
 ///
-/// * Errors: the context is longer than [`CONTEXT_LEN_MAX`].
+/// * Errors: the `context` field is longer than [`CONTEXT_LEN_MAX`].
 pub(super) fn decode<C>(
     decoder: &mut Decoder<'_>,
     _: &mut C,
@@ -33,12 +34,12 @@ pub(super) fn decode<C>(
     Ok(Bytes::copy_from_slice(context))
 }
 
-/// Returns an empty context, for messages that contain no context.
+/// Returns the value to use if a message omits the `context` field: an empty byte string.
 pub(super) const fn nil() -> Option<Bytes> {
     Some(Bytes::new())
 }
 
-/// Returns whether a context is empty and must be omitted from the message.
+/// Returns whether the `context` field is empty, in which case the encoder omits it.
 pub(super) const fn is_nil(context: &Bytes) -> bool {
     context.is_empty()
 }

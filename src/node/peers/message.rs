@@ -1,10 +1,11 @@
-//! The messages between the state machines of two nodes. A node transfers a reception to the home
-//! node of the device, asks another node to send a downlink, and reports the result. Nodes also
-//! inform each other which gateways they reach and whether they are alive.
+//! The messages that the state machines of two nodes exchange. Nodes use these messages to forward
+//! an uplink to the node responsible for the device (its *home node*). A node can also ask a peer
+//! to send a downlink, and the peer then reports the result. Nodes also tell each other which
+//! gateways they can reach, and check whether their peers are alive.
 //!
-//! A message contains ages instead of times, because the clocks of two nodes differ. A node drops a
-//! message of an unknown kind without an answer. The sender must therefore expect that any message
-//! can be lost.
+//! Messages carry elapsed times instead of timestamps, because the nodes' clocks are not
+//! synchronised. A node silently drops any message whose type it does not recognise. Senders must
+//! therefore be prepared for any message to be lost.
 
 use bytes::Bytes;
 use clock::{Duration, GpsTime, Instant, WallTime};
@@ -17,15 +18,16 @@ use minicbor::{Decode, Encode};
 /// A message from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum PeerMessage {
-    /// A gateway of the sender has received a frame. The receiver of this message is the home node
-    /// of the device.
+    /// Forwards an uplink that the sending node has received from one of its gateways. The message
+    /// is sent to the node that is responsible for the device.
     #[n(0)]
     Uplink(#[n(0)] Box<HandedOver>),
-    /// Asks the receiver to send a downlink over a gateway. The gateway has sent its latest
-    /// PULL_DATA to the receiver, so the receiver can reach the gateway best.
+    /// Asks the receiving node to send a downlink through a gateway. The request goes to the node
+    /// that received the gateway's latest PULL_DATA, because that node is the most likely to reach
+    /// the gateway.
     #[n(1)]
     Send(#[n(0)] Box<SendOrder>),
-    /// The result of a downlink that the receiver had requested with [`Self::Send`].
+    /// The response to [`Self::Send`], which says whether the gateway accepted the downlink.
     #[n(2)]
     TxAck {
         #[n(0)]
@@ -35,7 +37,8 @@ pub(crate) enum PeerMessage {
         #[n(2)]
         status: TxStatus,
     },
-    /// The sender has received a TX_ACK from a gateway, but another node had sent the downlink.
+    /// Forwards a gateway's TX_ACK. This message is needed when one node sends a downlink but
+    /// another node receives the TX_ACK.
     #[n(3)]
     StrayTxAck {
         #[n(0)]
@@ -44,54 +47,56 @@ pub(crate) enum PeerMessage {
         #[cbor(with = "minicbor::bytes")]
         datagram: Vec<u8>,
     },
-    /// Tells the receiver which gateways the sender reaches.
+    /// Reports which gateways the sending node can reach.
     #[n(4)]
     Paths(#[n(0)] PathNews),
-    /// Asks the receiver for a complete list of its gateways, because an earlier message about them
-    /// is missing.
+    /// Asks a peer to resend its complete list of gateways, because this node has missed an update
+    /// to that list.
     #[n(5)]
     PathsWanted,
-    /// Informs the receiver whether the sender is ready to serve devices.
+    /// Reports whether the sending node is ready to serve devices.
     #[n(6)]
     Standing {
-        /// Whether the sender can now be the home node of devices.
+        /// Whether the sender of this message is currently available to process uplinks.
         #[n(0)]
         serving: bool,
-        /// Asks the receiver to report its own `serving` flag. A node sends this request over each
-        /// new link, because earlier reports might be lost.
+        /// If true, the recipient must respond by reporting its own availability. On every new
+        /// connection, a node asks whether the peer is available to process uplinks. The node might
+        /// have missed an update while it was disconnected.
         #[n(1)]
         asks: bool,
     },
-    /// Asks whether the receiver is alive.
+    /// Checks whether the receiving node is alive.
     #[n(7)]
     Ping,
-    /// The answer to [`Self::Ping`], which shows that the sender is alive.
+    /// The response to [`Self::Ping`], which proves that the responding node is alive.
     #[n(8)]
     Pong {
-        /// Index of the last log entry that the sender has applied.
+        /// Index of the last Raft log entry that the responding node has applied.
         #[n(0)]
         applied: u64,
-        /// Number of times that the sender has started.
+        /// Number of times that the responding node has booted.
         #[n(1)]
         boot: u64,
-        /// Number of frames at the sender that have waited for the log for seconds; `None` if the
-        /// sender does not know.
+        /// The number of uplinks that are stuck waiting for a commit on the responding node, or
+        /// `None` if unknown. An uplink is stuck if it has waited several seconds to be committed.
         #[n(2)]
         kept: Option<u64>,
     },
-    /// Asks the receiver to find out whether a third node is alive.
+    /// An indirect probe: asks the receiving node to check whether the node `target` is alive.
     #[n(9)]
     Probe {
         #[n(0)]
         target: NodeId,
     },
-    /// Informs the receiver that the third node is alive.
+    /// Reports that an indirect probe succeeded: the node `target` is alive.
     #[n(10)]
     Probed {
         #[n(0)]
         target: NodeId,
     },
-    /// Asks the receiver to keep a copy of a frame, because the log does not decide about it.
+    /// Asks the receiving node to store a backup copy of an uplink that the cluster cannot commit
+    /// at the moment.
     #[n(11)]
     Keep {
         /// The encoded [`mac::AcceptUplink`].
@@ -99,20 +104,23 @@ pub(crate) enum PeerMessage {
         #[cbor(with = "minicbor::bytes")]
         frame: Vec<u8>,
     },
-    /// Tells the receiver which members the sender hears, including itself.
+    /// Reports which cluster members the sending node can reach, including itself.
     #[n(13)]
     Hears {
         #[n(0)]
         nodes: Vec<NodeId>,
     },
-    /// Asks the receiver to start its services anew, because it was cut off. Only the leader asks.
+    /// Asks the receiving node to restart. The request is sent to a node that has just recovered
+    /// from a network partition. Only the Raft leader sends this request.
     #[n(14)]
     Reboot {
-        /// Number of times that the receiver has started, as the leader knows it.
+        /// The leader's last known value of the receiving node's boot counter. If the receiving
+        /// node's boot counter has changed since then, the node has already restarted. The node
+        /// then ignores the request.
         #[n(0)]
         boot: u64,
     },
-    /// The sender has the frame on its disk.
+    /// Confirms that the sending node has stored a backup copy of an uplink on its disk.
     #[n(12)]
     Kept {
         /// The encoded [`mac::FrameName`].
@@ -120,15 +128,15 @@ pub(crate) enum PeerMessage {
         #[cbor(with = "minicbor::bytes")]
         name: Vec<u8>,
     },
-    /// A message for the receiver's MQTT broker.
+    /// A message for the receiving node's MQTT broker.
     #[n(15)]
     Broker(#[n(0)] crate::broker::Letter),
 }
 
-/// A reception that a node transfers to the home node of the device.
+/// An uplink and its radio metadata, as forwarded to the node that is responsible for the device.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct HandedOver {
-    /// Time since the sender has received the frame, in microseconds.
+    /// Time elapsed since the sending node received the uplink, in microseconds.
     #[n(0)]
     age_us: u64,
     #[n(1)]
@@ -187,7 +195,8 @@ impl HandedOver {
         }
     }
 
-    /// Restores the reception, and converts its time to the clock of this node.
+    /// Converts the message back into an `Uplink`, with the reception time expressed on this node's
+    /// clock.
     ///
     /// * `transit`: approximate network delay of the message.
     pub(crate) fn build(self, now: Instant, transit: Duration) -> Uplink {
@@ -212,8 +221,8 @@ impl HandedOver {
     }
 }
 
-/// When the gateway sends a downlink: immediately, at a value of its own microsecond counter, or at
-/// a GPS time.
+/// Specifies when the gateway transmits a downlink: immediately, at a given value of the gateway's
+/// microsecond counter, or at a GPS time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 enum Timing {
     #[n(0)]
@@ -229,7 +238,7 @@ enum Timing {
     Gps(#[n(0)] u64),
 }
 
-/// A request to send a downlink over a gateway of the receiving node.
+/// Asks another node to send a downlink through one of its gateways.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SendOrder {
     #[n(0)]
@@ -304,16 +313,17 @@ impl SendOrder {
     }
 }
 
-/// A message about the gateways that the sender reaches. The message contains either all gateways,
-/// or only those with a change.
+/// Reports which gateways the sending node can reach. A report lists either all of the node's
+/// gateways, or only the gateways whose status has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PathNews {
-    /// Number of the message. The number rises by one with each message, so a gap shows that a
-    /// message was lost.
+    /// The message's sequence number. The sequence number increases by one with each message, so a
+    /// gap reveals that a message was lost.
     #[n(0)]
     pub(crate) sequence: u64,
-    /// Whether a complete list of gateways begins with this message. A complete list replaces
-    /// everything that the sender has reported earlier.
+    /// Whether this message starts a complete list of the sender's gateways. The list can continue
+    /// in later messages. If this flag is set, the receiving node discards the gateways that the
+    /// sender reported earlier.
     #[n(1)]
     pub(crate) whole: bool,
     /// The gateways in this message.
@@ -321,16 +331,16 @@ pub(crate) struct PathNews {
     pub(crate) entries: Vec<PathEntry>,
 }
 
-/// What the sender knows about one of its gateways.
+/// The status of one gateway, as seen by the sending node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PathEntry {
     #[n(0)]
     pub(crate) gateway: GatewayEui,
-    /// Time since the last message from the gateway in milliseconds.
+    /// Milliseconds since the gateway's last message.
     #[n(1)]
     pub(crate) seen_ms: u64,
-    /// Time since the last PULL_DATA of the gateway in milliseconds; `None` if the sender cannot
-    /// send downlinks to the gateway.
+    /// Milliseconds since the gateway's last PULL_DATA; `None` if the reporting node cannot send
+    /// downlinks to the gateway.
     #[n(2)]
     pub(crate) pull_ms: Option<u64>,
 }
@@ -345,7 +355,7 @@ impl PeerMessage {
         minicbor::to_vec(self).expect("writing to a vector cannot fail")
     }
 
-    /// * Returns the decoded message, or `None` for a kind of message that this node does not know.
+    /// * Returns the decoded message, or `None` if this node does not recognise the message type.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         minicbor::decode(bytes).ok()
     }

@@ -1,8 +1,8 @@
-//! What this node knows about the other nodes: their links, their readiness, and the gateways that
-//! they reach. This module also keeps the messages that wait to be sent to other nodes.
+//! Tracks the status of each peer: its connection to this node, its readiness to serve devices, and
+//! the gateways that it can reach. This module also queues the outgoing messages to other nodes.
 //!
-//! The log does not replicate what a node knows about other nodes. Each node informs the others
-//! about itself.
+//! This information about other nodes is not replicated through the Raft log. Each node reports its
+//! own status directly to its peers.
 
 mod cbor_context;
 mod message;
@@ -18,21 +18,23 @@ use sha2::{Digest as _, Sha256};
 pub(crate) use message::{HandedOver, PathEntry, PeerMessage, SendOrder};
 pub(crate) use paths::{Ages, Paths};
 
-/// What this node knows about one other node.
+/// The status of one peer: whether it is connected, and whether it is serving devices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Neighbour {
-    /// Whether the link to the other node works.
+    /// Whether the link to the other node is up.
     within_reach: bool,
     /// Whether the other node has reported that it is ready to serve devices.
     serving: bool,
-    /// Whether the other node drains. A node that drains no longer serves, but it still finishes
-    /// the frames that it has accepted.
+    /// Whether the other node is draining, which means that it is gracefully going out of service.
+    /// A draining node is assigned no new uplinks, but finishes processing the uplinks that it has
+    /// already accepted.
     draining: bool,
-    /// The approximate time that a message needs between the two nodes.
+    /// The approximate one-way network delay between the two nodes.
     transit: Duration,
 }
 
-/// All other nodes, and the messages that wait to be sent to them.
+/// Tracks the status of each peer node, and holds a single queue of outgoing messages for all
+/// peers.
 #[derive(Debug)]
 pub(crate) struct Peers {
     own: NodeId,
@@ -58,7 +60,7 @@ impl Peers {
         self.own
     }
 
-    /// Returns the next waiting message, and the node to which it must be sent.
+    /// Takes the next outgoing message from the queue, and returns it with its destination node.
     pub(crate) fn poll_message(&mut self) -> Option<(NodeId, PeerMessage)> {
         self.outbox.pop_front()
     }
@@ -100,13 +102,14 @@ impl Peers {
     /// Records whether another node is ready to serve devices.
     pub(crate) fn handle_standing(&mut self, node: NodeId, serving: bool) {
         let neighbour = self.neighbours.entry(node).or_default();
-        // A restarted node also reports that it does not serve yet. The link to that node broke
-        // before the restart, so `serving` is already `false`.
+        // A node reports `serving: false` both while it is booting and while it is draining
+        // (gracefully going out of service). A change from `serving: true` to `serving: false` on
+        // the same connection means that the node is draining.
         neighbour.draining = !serving && (neighbour.serving || neighbour.draining);
         neighbour.serving = serving;
     }
 
-    /// Informs another node whether this node is ready to serve devices.
+    /// Sends another node a message that says whether this node is ready to serve devices.
     pub(crate) fn tell_standing(&mut self, node: NodeId) {
         self.tell(node, PeerMessage::Standing { serving: self.serving, asks: false });
     }
@@ -116,7 +119,8 @@ impl Peers {
         self.serving
     }
 
-    /// Sets whether this node is ready to serve devices, and informs all other nodes of a change.
+    /// Sets whether this node is ready to serve devices, and notifies all connected nodes if the
+    /// value has changed.
     pub(crate) fn set_serving(&mut self, serving: bool) {
         if self.serving != serving {
             self.serving = serving;
@@ -134,8 +138,8 @@ impl Peers {
         }
     }
 
-    /// Returns whether this node can forward frames to `node`. The link to `node` must work, and
-    /// `node` must be ready to serve devices.
+    /// Returns whether this node can forward frames to `node`. Forwarding requires that the link to
+    /// `node` is up and that `node` is ready to serve devices.
     pub(crate) fn serves(&self, node: NodeId) -> bool {
         self.neighbours.get(&node).is_some_and(|one| one.within_reach && one.serving)
     }
@@ -145,34 +149,37 @@ impl Peers {
         self.servers().next().is_some()
     }
 
-    /// Returns whether the node `node` finishes the frames that it has accepted. A node does so
-    /// while it serves and while it drains.
+    /// Returns whether the peer `node` can be expected to finish processing the uplinks that it has
+    /// accepted. The result is `true` if the peer is connected, and is either serving traffic or
+    /// draining (gracefully going out of service).
     pub(crate) fn finishes(&self, node: NodeId) -> bool {
         let drains = |one: &Neighbour| one.within_reach && one.draining;
         self.serves(node) || self.neighbours.get(&node).is_some_and(drains)
     }
 
-    /// Returns whether the link to the node `node` works.
+    /// Returns whether the link to `node` is up.
     pub(crate) fn is_within_reach(&self, node: NodeId) -> bool {
         self.neighbours.get(&node).is_some_and(|one| one.within_reach)
     }
 
-    /// Returns the approximate time that a message from the node `node` needs.
+    /// Returns the approximate one-way network delay from `node` to this node.
     pub(crate) fn transit(&self, node: NodeId) -> Duration {
         self.neighbours.get(&node).map_or(Duration::ZERO, |one| one.transit)
     }
 
-    /// Chooses the home node of a device, if no serving node holds downlink counter values of the
-    /// device. The home node is chosen by rendezvous hashing among all nodes that are ready to
-    /// serve devices, including this node.
+    /// Chooses the node responsible for a device (its *home node*). The home node is normally the
+    /// node that has reserved the device's downlink frame counters. This function is the fallback
+    /// if no such node is available. The choice is made by rendezvous hashing over all nodes that
+    /// are ready to serve devices, including this node.
     pub(crate) fn rendezvous(&self, dev_eui: DevEui) -> NodeId {
         let own = self.serving.then_some(self.own);
         let all = self.servers().chain(own);
         all.max_by_key(|node| weight(dev_eui, *node)).unwrap_or(self.own)
     }
 
-    /// Chooses the node that keeps the second copy of a frame from this device. A witness can do
-    /// it, too. Returns `None` if no other node can be reached.
+    /// Chooses the node that stores the backup copy of an uncommitted uplink from this device. Any
+    /// connected node can be chosen, even a witness (a node that votes in Raft but serves no
+    /// devices). Returns `None` if no other node can be reached.
     pub(crate) fn second(&self, dev_eui: DevEui) -> Option<NodeId> {
         self.within_reach().into_iter().max_by_key(|node| weight(dev_eui, *node))
     }
@@ -182,11 +189,14 @@ impl Peers {
         self.neighbours.keys().copied().filter(|node| self.serves(*node))
     }
 
-    /// Returns whether a gateway still depends on this node, because the gateway has sent no
-    /// PULL_DATA to a serving node since this node began to drain.
+    /// Returns true if this node must keep waiting for `gateway` to move its traffic to a peer. A
+    /// node that is going out of service (*draining*) first waits for its gateways to move to nodes
+    /// that are in service. A gateway is considered to have moved if it sent its latest PULL_DATA
+    /// to a peer that serves devices. A gateway is also considered to have moved if it has sent any
+    /// PULL_DATA to a serving peer since this node began draining.
     ///
-    /// * `own`: time since the gateway's last PULL_DATA to this node.
-    /// * `draining`: time since this node began to drain.
+    /// * `own`: the time since this node last received a PULL_DATA from the gateway.
+    /// * `draining`: how long this node has been draining.
     pub(crate) fn is_awaited_elsewhere(
         &self,
         now: Instant,
@@ -198,14 +208,14 @@ impl Peers {
         other.is_none_or(|(_, other)| own < other && draining < other)
     }
 
-    /// Returns the other node to which a gateway has last sent a PULL_DATA, and the time since
-    /// then.
+    /// Finds the connected peer that most recently received a PULL_DATA from the gateway. Returns
+    /// the peer's ID, and how long ago the peer received the PULL_DATA.
     pub(crate) fn path(&self, now: Instant, gateway: GatewayEui) -> Option<(NodeId, Duration)> {
         self.paths.freshest(now, gateway, |node| self.is_within_reach(node))
     }
 }
 
-/// The rank of a node for a device in rendezvous hashing.
+/// Returns a node's rendezvous hashing score for a device.
 fn weight(dev_eui: DevEui, node: NodeId) -> ([u8; 32], NodeId) {
     let mut hasher = Sha256::new();
     hasher.update(dev_eui.to_be_bytes());

@@ -1,12 +1,14 @@
-//! Remembers which node reaches which gateway. A node can send downlinks to a gateway if the
+//! Tracks which nodes can reach which gateways. A node can send downlinks to a gateway if the
 //! gateway has sent a PULL_DATA to the node. A node that can send downlinks to a gateway has a
-//! *path* to the gateway. Each node informs the other nodes about its own gateways.
+//! *path* to the gateway. Each node reports its own gateways to the other nodes.
 //!
-//! Each node numbers its messages to every other node. A node that finds a gap in the message
-//! numbers asks for a complete list of gateways. A message contains ages instead of times, because
-//! the clocks of two nodes differ. If several nodes have a path to a gateway, the path with the
-//! latest PULL_DATA is used. A node reports a new path to the other nodes immediately. Every two
-//! seconds, a node reports which known gateways have sent another PULL_DATA.
+//! A node numbers these reports consecutively, and keeps a separate sequence for each recipient. A
+//! node that sees a gap in the sequence numbers requests the sender's complete list of gateways.
+//! Reports carry elapsed times instead of timestamps, because the nodes' clocks are not
+//! synchronised. If several nodes can reach a gateway, downlinks go through the node that received
+//! the gateway's most recent PULL_DATA. When a gateway starts sending its PULL_DATA to a node, that
+//! node notifies the other nodes immediately. Subsequent PULL_DATA messages from the same gateway
+//! are reported in batches, every two seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,16 +19,20 @@ use sabotage::Bug;
 
 use super::message::{PathEntry, PathNews};
 
-/// Interval at which a node reports new PULL_DATA messages of known gateways.
+/// The interval between batched updates to the peers. Each update lists the gateways that have
+/// recently sent a PULL_DATA to this node. These updates are not urgent, because the peers already
+/// know that this node can reach those gateways.
 const REFRESH_EVERY: Duration = Duration::from_secs(2);
 /// Maximum number of gateways in one message to another node.
 const ENTRIES_MAX: usize = 1_000;
-/// Maximum number of gateways that this node remembers for one other node.
+/// Maximum number of gateways stored per peer.
 const GATEWAYS_MAX: usize = 65_536;
 
-/// What another node has reported about one gateway. The ages refer to the time of the report. An
-/// age is not converted to a time, because this time could lie before the start of the node's
-/// clock.
+/// Another node's latest report about one gateway. `told_at` is the time when the peer's message
+/// arrived. `seen_age` is the age of the gateway's last message, and `pull_age` is the age of its
+/// last PULL_DATA. `seen_age` and `pull_age` are relative to `told_at`, and are not updated as time
+/// passes. The values are stored as durations because an `Instant` cannot represent a time before
+/// this node's clock started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct RemotePath {
     told_at: Instant,
@@ -34,7 +40,7 @@ struct RemotePath {
     pull_age: Option<Duration>,
 }
 
-/// Times since a gateway's last message and since its last PULL_DATA.
+/// The time elapsed since a gateway's last message of any kind, and since its last PULL_DATA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ages {
     pub(crate) seen: Duration,
@@ -42,8 +48,9 @@ pub(crate) struct Ages {
 }
 
 impl Ages {
-    /// Combines two reports about one gateway, and keeps the smaller ages. If only one of the
-    /// reports exists, returns this report.
+    /// Merges two reports about a gateway's latest activity. Each field of the result is the
+    /// smaller of the two ages, which is the more recent contact. If only one argument is `Some`,
+    /// returns that argument.
     pub(crate) fn least(one: Option<Self>, other: Option<Self>) -> Option<Self> {
         one.into_iter().chain(other).reduce(|one, other| Self {
             seen: one.seen.min(other.seen),
@@ -59,16 +66,18 @@ impl RemotePath {
     }
 }
 
-/// What another node has reported about its gateways.
+/// This node's copy of a peer's gateway list.
 #[derive(Debug, Default)]
 struct Told {
     sequence: u64,
-    /// Whether this node has requested a complete gateway list after a lost message.
+    /// Whether this node has missed an update from the peer and is waiting for the peer to resend
+    /// its complete gateway list.
     behind: bool,
     gateways: BTreeMap<GatewayEui, RemotePath>,
 }
 
-/// Gateway reports of the other nodes, and reports that this node must still send.
+/// Tracks which gateways each peer can reach. Also collects changes to this node's own gateway
+/// list, to send to the peers later.
 #[derive(Debug, Default)]
 pub(crate) struct Paths {
     told: BTreeMap<NodeId, Told>,
@@ -79,10 +88,10 @@ pub(crate) struct Paths {
 }
 
 impl Paths {
-    /// Returns the other node to which a gateway has last sent a PULL_DATA, and the time since
-    /// then.
+    /// Finds the peer that most recently received a PULL_DATA from the gateway. Returns the peer's
+    /// ID, together with the time elapsed since the peer received the PULL_DATA.
     ///
-    /// * `counts`: decides whether the search includes a node.
+    /// * `counts`: a predicate that selects the nodes to consider.
     pub(crate) fn freshest(
         &self,
         now: Instant,
@@ -100,15 +109,18 @@ impl Paths {
         ways.min_by_key(|(node, age)| (*age, *node))
     }
 
-    /// Returns how long ago the gateway last sent a message and a PULL_DATA to any other node.
+    /// Returns how long ago the gateway last contacted any peer. The result contains the age of the
+    /// gateway's latest message of any kind, and the age of its latest PULL_DATA.
     pub(crate) fn latest(&self, now: Instant, gateway: GatewayEui) -> Option<Ages> {
         let all = self.told.values().filter_map(|told| told.gateways.get(&gateway));
         all.map(|path| path.ages(now)).fold(None, |least, ages| Ages::least(least, Some(ages)))
     }
 
-    /// Handles another node's report about the gateways that the other node reaches.
+    /// Handles a report in which another node lists the gateways that it can reach.
     ///
-    /// * Returns whether this node must ask the other node for a complete list.
+    /// * Returns true if a gap in the sequence numbers shows that an update from the peer was lost.
+    ///   Each gap is reported only once. The caller must then request the peer's complete gateway
+    ///   list.
     pub(crate) fn handle_news(&mut self, now: Instant, from: NodeId, news: &PathNews) -> bool {
         let told = self.told.entry(from).or_default();
         if news.whole {
@@ -138,7 +150,8 @@ impl Paths {
 
     /// Records that a gateway has sent a PULL_DATA to this node.
     ///
-    /// * `moved`: whether the gateway's previous PULL_DATA went to another node, or there was none.
+    /// * `moved`: true if this is the gateway's first PULL_DATA, or if its previous PULL_DATA went
+    ///   to another node.
     pub(crate) fn note_own(&mut self, now: Instant, gateway: GatewayEui, moved: bool) {
         if moved {
             self.urgent.insert(gateway);
@@ -149,7 +162,8 @@ impl Paths {
         }
     }
 
-    /// Returns the gateways that this node must now report to the other nodes.
+    /// Returns the gateways whose status should now be sent to the other nodes, and removes them
+    /// from the pending updates.
     pub(crate) fn take_news(&mut self, now: Instant) -> Vec<GatewayEui> {
         let mut news = core::mem::take(&mut self.urgent);
         if self.refresh_at.is_some_and(|at| at <= now) {
@@ -159,15 +173,16 @@ impl Paths {
         news.into_iter().collect()
     }
 
-    /// Returns when this node must report which gateways have sent another PULL_DATA.
+    /// Returns the deadline for sending the next batch of gateway reports to the other nodes.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.refresh_at
     }
 
-    /// Makes the numbered messages that inform one node about gateways.
+    /// Builds the messages that report this node's gateways to one peer. A long gateway list is
+    /// split across several messages. Each message gets a sequence number.
     ///
-    /// * `whole`: whether `entries` lists all gateways of this node instead of only the changed
-    ///   ones.
+    /// * `whole`: true if `entries` lists all of this node's gateways, false if it lists only the
+    ///   changed ones.
     pub(crate) fn messages(
         &mut self,
         to: NodeId,
@@ -188,7 +203,7 @@ impl Paths {
         messages
     }
 
-    /// Deletes the reports of a former member.
+    /// Discards the gateway reports received from a node that is no longer a cluster member.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.told.remove(&node);
         self.sequence.remove(&node);

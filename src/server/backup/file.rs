@@ -1,5 +1,5 @@
-//! Defines the format of a backup file. The file is written and read piece by piece, from front to
-//! back.
+//! Defines the format of a backup file. A backup file is a sequence of chunks ("pieces") that are
+//! written and read strictly in order.
 //!
 //! ```text
 //! magic   8 bytes
@@ -7,10 +7,11 @@
 //! pieces  kind (1 byte), length (4), CRC-32C (4), content; numbers are little endian
 //! ```
 //!
-//! The first piece contains [`About`] as JSON, which needs no passphrase. The next pieces contain
-//! the state ([`store::SnapshotReader`]) and the rows of the event log. The last piece contains the
-//! SHA-256 of all earlier bytes. The checksum of a piece also covers its position in the file. The
-//! reader therefore notices a missing, repeated or moved piece.
+//! The first chunk of a backup file holds the metadata ([`About`]) as JSON. The metadata can be
+//! read without the passphrase. The chunks after the metadata hold the replicated state
+//! ([`store::SnapshotReader`]) and the rows of the event log. The last chunk holds the SHA-256 hash
+//! of all preceding bytes. Each chunk's checksum also covers the chunk's position in the file. The
+//! reader can therefore detect a missing, duplicated or reordered chunk.
 
 use std::io::{ErrorKind, Read};
 
@@ -20,19 +21,21 @@ use sha2::{Digest as _, Sha256};
 use super::BackupError;
 use super::secrets::SealedSecrets;
 
-/// The first bytes of each backup file. As in PNG files, these bytes reveal transfers that change
-/// line ends or remove the eighth bit.
+/// The magic bytes at the start of every backup file. Like the PNG signature, the magic bytes
+/// detect file transfers that convert line endings or clear the high bit.
 const MAGIC: [u8; 8] = *b"\x8Btern\r\n\x1A";
-/// The newest format that this version reads and writes.
+/// The newest backup format that this version of Tern can read and write.
 const FORMAT: u8 = 1;
-/// Maximum length of a piece's content, in bytes. A piece of the state can contain a value that is
-/// as long as a log entry.
+/// Maximum size of the content of one chunk in a backup file, in bytes. A chunk must be able to
+/// hold the largest value in the replicated state, and one value can be as large as a Raft log
+/// entry.
 const PIECE_MAX: u32 = 32 << 20;
-/// Length of the header of a piece, in bytes. The header contains the kind, the length and the
-/// checksum.
+/// Size of the header that precedes each chunk of a backup file, in bytes. The header holds the
+/// chunk's type, length and checksum.
 const HEAD: usize = 9;
 
-/// The kinds of pieces. The number of a removed kind must never be used again.
+/// The type codes of the chunks in a backup file. If a chunk type is ever removed, its code must
+/// not be reused.
 mod kind {
     pub(super) const ABOUT: u8 = 1;
     pub(super) const STATE: u8 = 2;
@@ -40,11 +43,11 @@ mod kind {
     pub(super) const END: u8 = 255;
 }
 
-/// The description of a backup. The description contains no secrets in readable form.
+/// The metadata of a backup. The metadata contains no unencrypted secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct About {
-    /// Version of Tern that has written the file.
+    /// The version of Tern that wrote the backup.
     pub version: String,
     /// Time at which the backup was taken, in microseconds since 1970 on the node's clock.
     pub taken_at: i64,
@@ -52,15 +55,15 @@ pub struct About {
     pub cluster_id: String,
     /// Name of the cluster, as in the setting `cluster.name`.
     pub cluster_name: String,
-    /// Name of the node that has written the file.
+    /// The name of the node that wrote the backup.
     pub node: String,
-    /// The setting `region` of the node that has written the file.
+    /// The `region` setting of the node that wrote the backup.
     pub region: String,
     /// The members of the cluster.
     pub members: Vec<Member>,
     /// Index of the last log entry that the backup includes.
     pub applied: u64,
-    /// The feature level of the cluster.
+    /// The cluster's feature level, which is the version of its Raft log format and rules.
     pub feature_level: u32,
     /// Number of devices.
     pub devices: u64,
@@ -68,8 +71,8 @@ pub struct About {
     pub gateways: u64,
     /// Number of users.
     pub users: u64,
-    /// Whether the cluster had a majority. Without a majority, the backup may lack log entries that
-    /// only other nodes had.
+    /// Whether the cluster had a quorum when the backup was taken. A backup taken without a quorum
+    /// might be missing log entries that only other nodes had.
     pub quorum: bool,
     /// The keys for the data in the backup, in encrypted form.
     pub secrets: SealedSecrets,
@@ -81,20 +84,20 @@ pub struct About {
 pub struct Member {
     /// Name of the member, in the form `name@host`.
     pub name: String,
-    /// Address for other nodes, in the form `host:port`.
+    /// The address at which other nodes reach this member, in the form `host:port`.
     pub address: String,
 }
 
-/// Creates the bytes of a backup file.
+/// Encodes a backup file.
 #[derive(Clone, Debug)]
 pub struct Writer {
     hasher: Sha256,
-    /// Number of the next piece.
+    /// The index of the next chunk in the file.
     number: u32,
 }
 
 impl Writer {
-    /// Begins a file, and returns its first bytes.
+    /// Starts a new backup file. Returns the writer and the first bytes of the file.
     pub fn begin(about: &About) -> (Self, Vec<u8>) {
         let mut writer = Self { hasher: Sha256::new(), number: 0 };
         let mut bytes = [&MAGIC[..], &[FORMAT]].concat();
@@ -104,12 +107,12 @@ impl Writer {
         (writer, bytes)
     }
 
-    /// Returns the bytes of one piece with a part of the state.
+    /// Encodes part of the state snapshot as one chunk of the backup file.
     pub fn state(&mut self, piece: &[u8]) -> Vec<u8> {
         self.piece(kind::STATE, piece)
     }
 
-    /// Returns the bytes of one piece with rows of the event log.
+    /// Encodes event log rows as one chunk of the backup file.
     ///
     /// * `rows`: the event rows, each with its sequence number.
     pub fn rows<'r>(&mut self, rows: impl Iterator<Item = (u64, &'r [u8])>) -> Vec<u8> {
@@ -146,16 +149,16 @@ fn checksum(number: u32, kind: u8, content: &[u8]) -> u32 {
     crc32c::crc32c_append(place, content)
 }
 
-/// A piece of a backup after the description.
+/// A data chunk read from a backup file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Piece {
-    /// A part of the state.
+    /// A fragment of the snapshot of the replicated state.
     State(Vec<u8>),
     /// Rows of the event log, each with its sequence number.
     Rows(Vec<(u64, Vec<u8>)>),
 }
 
-/// Reads a backup piece by piece, and checks each piece before it is returned.
+/// Reads a backup file one chunk at a time, and verifies each chunk before returning it.
 #[derive(Debug)]
 pub struct Reader<R> {
     from: R,
@@ -167,7 +170,7 @@ pub struct Reader<R> {
 }
 
 impl<R: Read> Reader<R> {
-    /// Opens a backup, and reads its description.
+    /// Opens a backup and reads its metadata.
     ///
     /// * Errors: the file is not a backup, is damaged, or has a newer format.
     pub fn open(from: R) -> Result<Self, BackupError> {
@@ -193,7 +196,7 @@ impl<R: Read> Reader<R> {
         Ok(reader)
     }
 
-    /// Returns the description of the backup.
+    /// Returns the metadata of the backup.
     pub const fn about(&self) -> &About {
         &self.about
     }
@@ -203,9 +206,10 @@ impl<R: Read> Reader<R> {
         self.at
     }
 
-    /// Reads the next piece. Returns `None` after the last piece of a complete file.
+    /// Reads the next chunk of the backup file. Returns `None` when the end of a complete backup
+    /// file is reached.
     ///
-    /// * Errors: a piece is damaged, or the file ends too early.
+    /// * Errors: a chunk is corrupt, or the file is truncated.
     pub fn next_piece(&mut self) -> Result<Option<Piece>, BackupError> {
         let (start, hash) = (self.at, self.hasher.clone().finalize());
         let (kind, content) = self.piece()?;
@@ -249,13 +253,14 @@ impl<R: Read> Reader<R> {
         if bytes.len() < length { Err(BackupError::Cut { at: self.at }) } else { Ok(bytes) }
     }
 
-    /// Reads `length` bytes, or fewer at the end of the file. The used memory depends on the bytes
-    /// in the file, not on `length`.
+    /// Reads `length` bytes, or fewer at the end of the file. The buffer only grows as data is
+    /// actually read, so a huge `length` does not cause a huge allocation.
     fn up_to(&mut self, length: usize) -> Result<Vec<u8>, BackupError> {
         let mut bytes = Vec::new();
         let limit = u64::try_from(length).unwrap_or(u64::MAX);
         match self.from.by_ref().take(limit).read_to_end(&mut bytes) {
-            // The stream of a stopped server ends with this error.
+            // This error occurs when the backup is streamed from a server and that server shuts
+            // down.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => {}
             read => drop(read?),
         }
@@ -281,7 +286,8 @@ fn rows_of(content: &[u8]) -> Option<Vec<(u64, Vec<u8>)>> {
     Some(rows)
 }
 
-/// Explains why a file with these first bytes is not a backup.
+/// Guesses the file's real format from its first bytes, and returns a message that explains why the
+/// file cannot be read as a backup.
 fn name_of(head: &[u8]) -> &'static str {
     const KNOWN: [(&[u8], &str); 9] = [
         (b"\x1F\x8B", "it is compressed with gzip, so unpack it first: gunzip FILE"),

@@ -8,7 +8,7 @@ fn about() -> About {
     About { cluster_name: "test".into(), devices: 3, members, ..About::default() }
 }
 
-/// Returns a small backup file, and the position of each piece.
+/// Returns a small backup file, and the byte offset of each chunk in the file.
 fn file() -> (Vec<u8>, Vec<usize>) {
     let (mut writer, mut file) = Writer::begin(&about());
     let mut begins = vec![9];

@@ -1,10 +1,11 @@
-//! Writes and restores backups. A backup file contains the whole state of a cluster. A node on an
-//! empty machine can continue from a backup.
+//! Writes and restores backups. A backup file contains the whole state of a cluster. Restoring a
+//! backup on a fresh machine creates a new cluster with the old cluster's data.
 //!
-//! * [`mod@file`]: the format of the file, with a reader that refuses every damaged file.
-//! * [`secrets`]: the keys in the file, encrypted with a passphrase.
-//! * [`take`]: writes the file from a running node, piece by piece.
-//! * [`restore`]: fills an empty data folder from the file.
+//! * [`mod@file`]: defines the backup file format, and detects damaged files when reading.
+//! * [`secrets`]: encrypts the cluster's keys with a passphrase, so that they can be stored in a
+//!   backup.
+//! * [`take`]: streams a backup from a running node, one chunk at a time.
+//! * [`restore`]: restores a backup into an empty data folder.
 
 pub mod file;
 pub mod restore;
@@ -48,12 +49,12 @@ pub enum BackupError {
          take an older one"
     )]
     Damaged {
-        /// Position of the damaged piece, in bytes from the start of the file.
+        /// Byte offset of the damaged chunk in the backup file.
         at: u64,
         /// Description of the damage.
         what: String,
     },
-    /// The state in the file cannot be read.
+    /// The backup's snapshot of the cluster state cannot be decoded.
     #[error("the state in this backup cannot be read: {0}")]
     State(#[from] SnapshotError),
     /// The passphrase is wrong.
@@ -62,7 +63,7 @@ pub enum BackupError {
     /// The new storage cannot be written.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The backup must not be restored, for the reason in this text.
+    /// The restore was refused. The string gives the reason.
     #[error("{0}")]
     Refused(String),
 }

@@ -1,8 +1,9 @@
-//! Checks backups, and fills an empty data folder from a backup. A node with this data folder
-//! starts a new cluster with the old data.
+//! Verifies backups, and restores a backup into an empty data folder. A node that boots from a
+//! restored data folder starts a new cluster with the data from the backup.
 //!
-//! The new storage is built in a folder inside the data folder. At the end, the finished storage is
-//! moved to its final place. An interrupted restore can be repeated.
+//! The restore builds the new database in a temporary subfolder of the data folder. The database
+//! stays in the temporary subfolder until the database is complete. An interrupted restore can
+//! simply be run again.
 
 use std::fs::{self, File};
 use std::io::BufReader;
@@ -24,28 +25,28 @@ use crate::data::DataFolder;
 use crate::run::cookie_key;
 use crate::world::{Family, RealWorld, draw};
 
-/// Maximum time by which a backup can be ahead of this machine's clock.
+/// How far in the future a backup's timestamp is allowed to be, according to this machine's clock.
 const CLOCKS_APART: Duration = Duration::from_secs(3_600);
-/// Folder inside the data folder in which the new storage is built.
+/// The temporary subfolder of the data folder in which a restore builds the new database.
 const BUILDING: &str = "restore.new";
 
 /// A backup file that is open for reading.
 pub type Backup = Reader<BufReader<File>>;
 
-/// Information from the event rows of a backup.
+/// Statistics collected while reading the event rows of a backup.
 #[derive(Debug, Default)]
 struct Rows {
     usage: Usage,
     count: u64,
-    /// Sequence numbers of the last rows without a gap: the first row, and the row after the last
-    /// one.
+    /// The latest unbroken run of event sequence numbers read from the backup. The range is
+    /// half-open.
     whole: Option<(u64, u64)>,
 }
 
-/// Information about a backup that was read and checked completely.
+/// A summary of a backup that has been fully read and verified.
 #[derive(Debug)]
 pub struct Verified {
-    /// The description of the backup.
+    /// The metadata of the backup.
     pub about: About,
     /// Length of the file in bytes.
     pub bytes: u64,
@@ -67,9 +68,10 @@ pub struct Choice {
 pub struct Restored {
     /// Identifier of the new cluster.
     pub cluster: Id,
-    /// The changes that the restore has made to the state.
+    /// The changes that the restore made to the backed-up state.
     pub renewed: Renewed,
-    /// Whether the backup contains no information about the traffic of devices.
+    /// True if the devices' uplink rates cannot be estimated, because the backup contains no uplink
+    /// events.
     pub is_rate_unknown: bool,
 }
 
@@ -93,9 +95,9 @@ pub fn verify(mut backup: Backup, progress: impl FnMut(u64)) -> Result<Verified,
     Ok(Verified { about, bytes, events: rows.count })
 }
 
-/// Reads all pieces of a backup.
+/// Reads all chunks of a backup file.
 ///
-/// * `keep`: stores the event rows.
+/// * `keep`: a callback that stores each batch of rows from the backup's event log.
 fn read(
     backup: &mut Backup,
     mut keep: impl FnMut(Vec<(u64, Vec<u8>)>) -> Result<(), BackupError>,
@@ -133,19 +135,20 @@ impl Rows {
         Ok(())
     }
 
-    /// Returns the lowest sequence number from which on no event row is missing.
+    /// The backup's event log can have gaps. Returns the first sequence number after the last gap
+    /// in the event log.
     fn whole_from(&self, state: &State) -> u64 {
         let next = state.next_event();
         self.whole.filter(|(_, end)| *end == next).map_or(next, |(from, _)| from)
     }
 }
 
-/// Fills an empty data folder from a backup.
+/// Restores a backup into an empty data folder.
 ///
 /// * `now`: time since 1970 on this machine's clock.
 /// * `progress`: receives the number of bytes that were read so far.
-/// * Errors: [`BackupError`]. After an error, the data folder still has no storage, and the restore
-///   can be repeated.
+/// * Errors: [`BackupError`]. After an error, the data folder still contains no database, so the
+///   restore can be retried.
 pub async fn restore(
     mut backup: Backup,
     passphrase: &Secret,
@@ -203,7 +206,7 @@ pub async fn restore(
 
 /// Returns the age of a backup.
 ///
-/// * Errors: the backup is too old, or its time is in the future.
+/// * Errors: the backup is too old, or its timestamp is in the future.
 fn age(about: &About, now: Duration, choice: Choice) -> Result<Duration, BackupError> {
     let taken_at = Duration::from_micros(u64::try_from(about.taken_at).unwrap_or(0));
     if taken_at > now + CLOCKS_APART && !choice.end_sessions {

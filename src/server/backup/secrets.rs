@@ -1,8 +1,9 @@
-//! Encrypts the keys in a backup with a passphrase. The keys are the data key, which encrypts the
-//! device keys in the state, and the cookie of the cluster.
+//! Encrypts the keys in a backup with a passphrase. A backup holds two secrets: the cluster cookie,
+//! and the data key that encrypts the device keys in the replicated state.
 //!
-//! Argon2id derives a key from the passphrase, as for passwords. The cipher is the same as in the
-//! storage (XChaCha20-Poly1305, [`node::vault`]).
+//! The encryption key is derived from the passphrase with Argon2id, the same function that hashes
+//! user passwords. The backup's secrets are encrypted with the same cipher as the stored device
+//! keys (XChaCha20-Poly1305, [`node::vault`]).
 
 use host::password::derive;
 use node::Secret;
@@ -12,9 +13,10 @@ use zeroize::Zeroizing;
 
 use super::BackupError;
 
-/// The id under which a [`Vault`] knows the key that is derived from the passphrase.
+/// The key ID passed to [`Vault`] for the passphrase-derived key.
 const KEY: u32 = 1;
-/// Purpose of the encrypted keys, so that no other ciphertext is accepted in their place.
+/// Associated data for encrypting the backup's secrets. Decryption fails if the associated data
+/// differs, so an attacker cannot substitute a ciphertext that was made for another purpose.
 const PURPOSE: &[u8] = b"tern backup secrets 1";
 
 /// The keys that are needed to use a backup.
@@ -22,7 +24,7 @@ const PURPOSE: &[u8] = b"tern backup secrets 1";
 pub struct Secrets {
     /// The key that encrypts the device keys in the state.
     pub data_key: Zeroizing<[u8; 32]>,
-    /// The cookie of the cluster.
+    /// The cluster cookie, which is the secret that all nodes share.
     pub cookie: Zeroizing<String>,
 }
 
@@ -32,7 +34,7 @@ impl core::fmt::Debug for Secrets {
     }
 }
 
-/// The encrypted keys. All values are hexadecimal texts.
+/// The secrets of a backup in encrypted form. All fields are hex strings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SealedSecrets {
@@ -40,12 +42,13 @@ pub struct SealedSecrets {
     pub salt: String,
     /// Nonce of the cipher, 24 bytes.
     pub nonce: String,
-    /// The data key and the cookie, in encrypted form.
+    /// The ciphertext, which contains the cluster's data encryption key and the cluster cookie.
     pub bytes: String,
 }
 
 impl Secrets {
-    /// Encrypts the keys. The encryption takes as long as a login.
+    /// Encrypts the backup's secrets with the passphrase. Encrypting is slow, because deriving the
+    /// key with Argon2id costs as much as checking a login password.
     ///
     /// * `salt`, `nonce`: new random bytes.
     pub fn seal(&self, passphrase: &Secret, salt: [u8; 16], nonce: [u8; 24]) -> SealedSecrets {
@@ -56,7 +59,8 @@ impl Secrets {
 }
 
 impl SealedSecrets {
-    /// Decrypts the keys. The decryption takes as long as a login.
+    /// Decrypts the backup's secrets with the passphrase. Decrypting is slow, because deriving the
+    /// key with Argon2id costs as much as checking a login password.
     ///
     /// * Errors: [`BackupError::Passphrase`].
     pub fn open(&self, passphrase: &Secret) -> Result<Secrets, BackupError> {

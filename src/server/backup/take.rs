@@ -1,5 +1,5 @@
-//! Writes a backup from a running node, as a stream of pieces. The node continues to run during the
-//! backup. Only a few pieces are in memory at the same time.
+//! Streams a backup from a running node, one chunk at a time. The node continues to run during the
+//! backup. Only a few chunks of the backup file are held in memory at any time.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -16,16 +16,18 @@ use super::file::{About, Member, Writer};
 use super::secrets::Secrets;
 use crate::world::{RealWorld, draw};
 
-/// Maximum number of pieces that wait for the client.
+/// Maximum number of backup chunks that are buffered until the client reads them.
 const WAITING: usize = 4;
-/// Number of event rows in one piece.
+/// Maximum number of event log rows in one chunk of the backup file.
 const ROWS: usize = 500;
-/// How long the writer waits for missing event rows or for free disk space.
+/// How long a backup waits for the newest events to be written to disk. The same timeout applies to
+/// retries when the database reports a full disk.
 const ROWS_WAIT: Duration = Duration::from_secs(3);
-/// Pause between two attempts to read event rows.
+/// Pause between two attempts to read rows from the event log.
 const ROWS_PAUSE: Duration = Duration::from_millis(50);
 
-/// The pieces of a backup file, in order. After an error, the received part of the file is useless.
+/// A stream of the chunks of a backup file, in order. If the stream yields an error, the partial
+/// backup file is unusable.
 pub type Pieces = Receiver<io::Result<Bytes>>;
 
 /// The options and settings for a backup.
@@ -35,7 +37,7 @@ pub struct Order {
     pub passphrase: Secret,
     /// Whether the backup omits the rows of the event log.
     pub without_events: bool,
-    /// The cookie of the cluster.
+    /// The cluster cookie, which is the secret that all nodes share.
     pub cookie: Zeroizing<String>,
     /// The setting `cluster.name`.
     pub cluster_name: String,
@@ -45,23 +47,24 @@ pub struct Order {
     pub region: String,
 }
 
-/// Starts a thread that writes a backup. The thread ends after the last piece, or when the receiver
-/// is dropped.
+/// Starts a thread that writes a backup. The thread exits after sending the last chunk of the
+/// backup, or when the receiver is dropped.
 pub fn take(frozen: Frozen<RealWorld>, order: Order) -> Pieces {
     let (pieces, taken) = channel(WAITING);
     tokio::task::spawn_blocking(move || {
         if let Err(Some(error)) = write(&frozen, &order, &pieces) {
             tracing::warn!(%error, "the backup is not finished");
-            // If the client has disconnected, the error has no receiver.
+            // Sending the error fails if the client has disconnected, and that failure can be
+            // ignored.
             let _ = pieces.blocking_send(Err(error));
         }
     });
     taken
 }
 
-/// Writes all pieces of a backup.
+/// Writes the whole backup to the channel, one chunk at a time.
 ///
-/// * Errors: `None` if the client has disconnected.
+/// * Errors: `Err(None)` means that the client has disconnected.
 fn write(
     frozen: &Frozen<RealWorld>,
     order: &Order,
@@ -83,11 +86,11 @@ fn write(
     send(writer.end())
 }
 
-/// Reads the next event rows below the sequence number `to`. Returns `None` if there are no more
-/// rows.
+/// Reads the next batch of event log rows whose sequence numbers are in the range `from..to`.
+/// Returns `None` if there are no more rows.
 ///
-/// Event rows reach the disk shortly after the state. Rows that this node lacks for a longer time
-/// are also missing in the backup.
+/// The newest rows might not have been written to disk yet, so this function waits briefly for
+/// them. The backup omits any event rows that have not reached the disk within `ROWS_WAIT`.
 fn rows(frozen: &Frozen<RealWorld>, from: u64, to: u64) -> io::Result<Option<Vec<(u64, Bytes)>>> {
     let since = Instant::now();
     if from >= to {

@@ -15,11 +15,11 @@ pub(super) enum UserCommand {
     List(ListArgs),
     /// Show a user.
     Get { user: String },
-    /// Add a user; the server draws a password and shows it once.
+    /// Add a user; the server generates a random password and shows it only once.
     #[command(visible_alias = "create")]
     Add {
         email: String,
-        /// The user can do everything in every tenant.
+        /// Allow the user to do everything in every tenant.
         #[arg(long)]
         admin: bool,
         #[arg(long)]
@@ -37,13 +37,13 @@ pub(super) enum UserCommand {
         #[arg(long)]
         note: Option<String>,
     },
-    /// Delete a user; all logins under this name end.
+    /// Delete a user, and end all of that user's login sessions.
     Delete {
         user: String,
         #[command(flatten)]
         sure: Sure,
     },
-    /// Draw a new password and show it once; all logins of the user end.
+    /// Generate a new password and show it only once; the user is logged out everywhere.
     ResetPassword { user: String },
 }
 
@@ -101,21 +101,21 @@ pub(super) enum ApiKeyCommand {
         #[arg(long)]
         admin: bool,
     },
-    /// Add an API key; its token is shown once.
+    /// Add an API key; its token is shown only once.
     #[command(visible_alias = "create")]
     Add {
         name: String,
-        /// Tenant; can be left out if there is only one.
+        /// The tenant that the API key belongs to; optional if only one tenant exists.
         #[arg(long)]
         tenant: Option<String>,
-        /// The API key can do everything in every tenant.
+        /// Allow the API key to do everything in every tenant.
         #[arg(long)]
         admin: bool,
-        /// The API key can only read.
+        /// Make the API key read-only.
         #[arg(long)]
         read_only: bool,
     },
-    /// Delete an API key; programs that use it are then refused.
+    /// Delete an API key; requests that use the key are then rejected.
     Delete {
         id: String,
         #[command(flatten)]
@@ -157,7 +157,7 @@ pub(super) enum MqttUserCommand {
     List(ListArgs),
     /// Show an MQTT account.
     Get { name: String },
-    /// Add an MQTT account, and print a command that shows its events.
+    /// Add an MQTT account, and print a shell command that subscribes to events with this account.
     #[command(visible_alias = "create", after_help = teach::MQTT_USER_ADD)]
     #[command(group = clap::ArgGroup::new("topics").required(true).multiple(true)
         .args(["application", "tenant", "all", "rule"]))]
@@ -181,7 +181,7 @@ pub(super) enum MqttUserCommand {
     /// Change an MQTT account.
     Update {
         name: String,
-        /// Whether the account can publish on the topics that no rule decides.
+        /// Whether the account is allowed to publish to topics that match none of its access rules.
         #[arg(long)]
         publish: Option<bool>,
         #[command(flatten)]
@@ -190,7 +190,7 @@ pub(super) enum MqttUserCommand {
         #[arg(long, conflicts_with = "rule")]
         no_rules: bool,
     },
-    /// Delete an MQTT account; its connections end.
+    /// Delete an MQTT account, and disconnect its clients.
     Delete {
         name: String,
         #[command(flatten)]
@@ -198,14 +198,15 @@ pub(super) enum MqttUserCommand {
     },
 }
 
-/// The rules and the imported password of an MQTT account.
+/// The access rules and the imported password hash of an MQTT account.
 #[derive(Debug, clap::Args)]
 pub(super) struct AccessArgs {
-    /// A rule like 'allow publish plant/%u/#'; can be given more than once. The given rules replace
-    /// all earlier ones, and this ends the account's sessions.
+    /// An access rule such as 'allow publish plant/%u/#'; can be given more than once. This option
+    /// replaces all of the account's existing access rules. When an account's access rules change,
+    /// its MQTT sessions are ended.
     #[arg(long)]
     rule: Vec<String>,
-    /// Hash of the password from another broker: Mosquitto's $6$ or $7$, bcrypt, or Argon2.
+    /// A password hash imported from another broker: Mosquitto's $6$ or $7$, bcrypt, or Argon2.
     #[arg(long, value_name = "HASH")]
     password_hash: Option<String>,
 }
@@ -272,8 +273,8 @@ fn subscribe_line(made: &Value, host: &str) -> String {
     format!("mosquitto_sub {} -q 1 -v -t {topic}", as_user(made, host))
 }
 
-/// Returns a shell command that queues a downlink. The user must replace the words in capital
-/// letters in this command.
+/// Returns a shell command that queues a downlink. The command contains upper-case placeholders
+/// that the user must replace.
 fn publish_line(made: &Value, host: &str) -> String {
     let topic = made["topic"].as_str().unwrap_or_default();
     let application = topic.split('/').nth(1).filter(|id| !["", "+"].contains(id));
@@ -285,8 +286,8 @@ fn publish_line(made: &Value, host: &str) -> String {
     )
 }
 
-/// Returns the options of `mosquitto_sub` and `mosquitto_pub` that contain the broker and the
-/// account.
+/// Returns the `mosquitto_sub` and `mosquitto_pub` options that specify the broker's address and
+/// the account's credentials.
 fn as_user(made: &Value, host: &str) -> String {
     let field = |name: &str| quoted(made[name].as_str().unwrap_or_default());
     let port = made["port"].as_u64().unwrap_or(1883);
@@ -307,13 +308,13 @@ pub(super) enum NodeCommand {
     /// Show the version, the state and the addresses of the node.
     #[command(visible_alias = "get")]
     Status,
-    /// Let gateways, devices and MQTT clients turn to other nodes, before a stop.
+    /// Move gateways, devices and MQTT clients to other nodes before shutting this node down.
     Drain(DrainArgs),
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct DrainArgs {
-    /// Serve again.
+    /// Stop draining, so that the node accepts traffic again.
     #[arg(long)]
     undo: bool,
 }

@@ -1,4 +1,4 @@
-//! Checks that every `tern` command named in a message exists.
+//! Checks that the server's messages only mention `tern` commands that actually exist.
 
 use std::path::{Path, PathBuf};
 
@@ -19,8 +19,8 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Returns a source file without its comments and tests. Writes each string literal on a single
-/// line, and replaces placeholders by values.
+/// Returns a source file without its comments and tests. Joins each multi-line string literal into
+/// one line, and replaces format placeholders with a sample value.
 fn texts(source: &str) -> String {
     let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
     let lines = source.lines().filter(|line| !line.trim_start().starts_with("//"));
@@ -52,7 +52,9 @@ fn texts(source: &str) -> String {
     filled + rest
 }
 
-/// Returns the words from each `tern ` in a text to the end of the sentence or of the text.
+/// Finds every `tern` command that is mentioned in a text, and splits each command into words.
+/// Everything from `tern` up to the next delimiter, such as a comma, a quote or the end of the
+/// sentence, is treated as one command.
 fn commands(text: &str) -> Vec<Vec<String>> {
     let mut found = Vec::new();
     for (at, _) in text.match_indices("tern ") {
@@ -71,8 +73,9 @@ fn commands(text: &str) -> Vec<Vec<String>> {
     found
 }
 
-/// Reports whether `words` begin with a valid command. Ordinary words can follow the command, but
-/// unknown options cannot.
+/// Reports whether `words` begin with a valid command. A message can mention a command in the
+/// middle of a sentence, so any trailing words are treated as prose and ignored. An unknown option
+/// makes the command invalid.
 fn is_understood(words: &[String]) -> bool {
     (2..=words.len()).rev().any(|end| {
         let (command, prose) = words.split_at(end);
@@ -81,8 +84,9 @@ fn is_understood(words: &[String]) -> bool {
         is_prose
             && match parsed {
                 Ok(_) => true,
-                // A message can name a command without its required arguments, so a missing
-                // argument is no fault.
+                // This test only checks that the command exists, so ignore errors about missing
+                // arguments. Help texts and error messages often mention a command without its
+                // arguments.
                 Err(error) => error.kind() == ErrorKind::MissingRequiredArgument,
             }
     })

@@ -19,7 +19,7 @@ use crate::backup::restore::{self, Choice, Restored, Verified};
 use crate::backup::{BackupError, file::About};
 use crate::world::draw;
 
-/// How often the terminal shows the progress.
+/// How often the progress display on the terminal is updated.
 const TELL_EVERY: Duration = Duration::from_secs(1);
 /// Maximum length of a passphrase file, in bytes.
 const PASSPHRASE_BYTES_MAX: u64 = 4_096;
@@ -36,7 +36,7 @@ pub(super) struct BackupArgs {
     /// Replace FILE if it exists
     #[arg(long)]
     replace: bool,
-    /// Leave out the events of the last seven days, which may be most of the file
+    /// Leave out the event history of the last seven days, which can make up most of the file
     #[arg(long)]
     without_events: bool,
     #[command(flatten)]
@@ -45,7 +45,7 @@ pub(super) struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {
-    /// Read a whole backup, check it, and say what is in it.
+    /// Verify a complete backup file, and show a summary of its contents.
     Verify {
         /// Backup to check
         #[arg(value_name = "FILE")]
@@ -61,10 +61,13 @@ pub(super) struct RestoreArgs {
     /// Backup to restore
     #[arg(value_name = "FILE")]
     from: PathBuf,
-    /// Let all devices activate again, because the backup is old
+    /// End all device sessions, so that every device must activate again. This option is required
+    /// if the backup is more than seven days old. After seven days, Tern can no longer safely
+    /// estimate which downlink frame counters have been used since the backup
     #[arg(long)]
     end_sessions: bool,
-    /// Restore although a node of the old cluster runs. The same devices must never reach both
+    /// Restore the backup even if a node of the original cluster is still running. Make sure that
+    /// no device can reach both the original cluster and the restored cluster
     #[arg(long)]
     even_if_parent_runs: bool,
     #[command(flatten)]
@@ -94,9 +97,11 @@ impl Passphrase {
         Ok(std::env::var("TERN_PASSPHRASE").ok().map(Secret::new))
     }
 
-    /// Returns the passphrase. If no passphrase is set, the function asks for it on the terminal.
+    /// Returns the passphrase. If no passphrase was supplied, the function prompts for one on the
+    /// terminal.
     ///
-    /// * `is_new`: whether to ask twice, because a typing error would make the backup useless.
+    /// * `is_new`: whether the user is choosing a new passphrase. A new passphrase must be entered
+    ///   twice, because a typo would make the backup impossible to restore.
     fn get(&self, is_new: bool) -> Result<Secret, CliError> {
         if let Some(given) = self.given()? {
             return Ok(given);
@@ -145,7 +150,8 @@ fn broken(path: &Path, error: &BackupError) -> CliError {
     CliError::File { path: path.to_owned(), why: error.to_string() }
 }
 
-/// Writes a backup. The file gets its final name only after it was checked and is durable.
+/// Writes a backup. The backup is written to a temporary file, and is only renamed after it has
+/// been synced to disk and verified.
 pub(super) fn backup(args: &BackupArgs, client: &Client, out: &Out) -> Result<(), CliError> {
     let path = args.to.clone().unwrap_or_default();
     let exists = || match path.exists() && !args.replace {
@@ -161,7 +167,8 @@ pub(super) fn backup(args: &BackupArgs, client: &Client, out: &Out) -> Result<()
         return Err(CliError::Usage(text.to_owned()));
     }
     let passphrase = args.passphrase.get(true)?;
-    // Several nodes may write backups to one shared folder at the same time.
+    // The temporary file name is random, because several nodes might write backups to the same
+    // shared folder at once.
     let fresh = path.with_added_extension(format!("unfinished-{:08x}", draw_number()));
     let written = write(args, &passphrase, client, &fresh).and_then(|()| {
         let backup = restore::open(&fresh).map_err(|error| broken(&fresh, &error))?;
@@ -193,8 +200,10 @@ fn draw_number() -> u32 {
     u32::from_be_bytes([a, b, c, d])
 }
 
-/// Checks that a new backup does not replace one of another cluster with more devices. A node that
-/// has left its cluster is empty, but its nightly backup may go on.
+/// Refuses to overwrite an existing backup if that backup comes from a different cluster and
+/// contains more devices than the new backup. A node that has left its cluster has no data, so its
+/// backups are empty. A nightly backup job on that node would otherwise overwrite a good backup
+/// with an empty one.
 fn loses_nothing(path: &Path, new: &About) -> Result<(), CliError> {
     let Ok(old) = restore::open(path) else { return Ok(()) };
     let old = old.about();
@@ -321,7 +330,8 @@ pub(super) fn restore(args: &RestoreArgs, common: &Common, out: &Out) -> Result<
     Ok(())
 }
 
-/// Returns advice for the operator about the devices after a restore.
+/// Returns the notes shown to the operator after a restore, which explain how the restore affects
+/// the devices.
 fn advice(restored: &Restored) -> Vec<String> {
     let Restored { renewed, is_rate_unknown, .. } = restored;
     let mut advice = Vec::new();

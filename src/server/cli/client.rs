@@ -1,4 +1,4 @@
-//! Sends the HTTP requests of the command line to a server. The connection uses the Unix socket in
+//! The HTTP client that the CLI uses to talk to a server. The connection uses the Unix socket in
 //! the server's data folder, or TCP with or without TLS.
 //!
 //! Each request opens a new connection. The HTTP client is `hyper`, because small blocking clients
@@ -25,9 +25,9 @@ use crate::trust;
 
 /// File name of the server's Unix socket in its data folder.
 pub(crate) const SOCKET: &str = "tern.sock";
-/// Time limit for a server to accept a connection and to answer.
+/// Timeout for connecting to a server and receiving its response.
 const CALL_TIME_MAX: Duration = Duration::from_secs(40);
-/// Longest line in a stream of JSON lines, in bytes.
+/// Maximum length of one line in a stream of JSON lines, in bytes.
 const LINE_BYTES_MAX: usize = 4 << 20;
 
 /// The reason why a command failed. The text of each error tells the user what to do next.
@@ -39,26 +39,26 @@ pub(crate) enum CliError {
          it runs: --data DIR on its own host, tern login http://HOST:8080 from another one"
     )]
     NoServer {
-        /// The places where the command looked for a server.
+        /// The locations that were searched for a running server, as text for the error message.
         looked: String,
     },
-    /// No server answers at the address or socket that the command uses.
+    /// No server responds at the address or Unix socket that the command tried.
     #[error("no server answers at {place}: {why}. Is `tern serve` running there?")]
     NoAnswer {
-        /// The address or socket at which no server answers.
+        /// The network address or Unix socket that the command tried to connect to.
         place: String,
-        /// The reason why the server does not answer.
+        /// Why the request to the server failed.
         why: String,
     },
-    /// TLS has failed, for example because the command does not trust the server.
+    /// The TLS connection failed, for example because the server's certificate is not trusted.
     #[error("{place}: {why}")]
     Tls {
         /// URL of the server.
         place: String,
-        /// What has failed, and what to do.
+        /// A description of the failure, with advice for the user.
         why: String,
     },
-    /// No server uses this data folder.
+    /// No running server is using the given data folder.
     #[error(
         "no server runs on the data folder {}. Start it: tern serve --data {}. Or name another \
          place: --data DIR, or --url http://HOST:8080 after tern login", .0.display(), .0.display()
@@ -67,7 +67,7 @@ pub(crate) enum CliError {
     /// The server refused the request.
     #[error("{message}")]
     Refused {
-        /// HTTP status of the server's answer.
+        /// The HTTP status code of the response.
         status: u16,
         /// The server's error message.
         message: String,
@@ -75,7 +75,7 @@ pub(crate) enum CliError {
     /// The arguments are wrong, or they ask for something impossible.
     #[error("{0}")]
     Usage(String),
-    /// The command cannot use a file that the user gave.
+    /// An error occurred with a file that the user specified.
     #[error("{path}: {why}")]
     File {
         /// Path of the file.
@@ -83,7 +83,7 @@ pub(crate) enum CliError {
         /// The reason why the command cannot use the file.
         why: String,
     },
-    /// The server does not start, or has ended.
+    /// The server failed to start, or has exited.
     #[error("{0}")]
     Serve(String),
     /// The program that reads the output has closed the pipe.
@@ -91,23 +91,24 @@ pub(crate) enum CliError {
     Closed,
 }
 
-/// The address or socket at which a server accepts requests.
+/// The endpoint at which a server accepts requests: a Unix socket or a network address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     /// Path of the Unix socket in the server's data folder.
     Socket(PathBuf),
-    /// A server on the network, the token of the user's login, and the PEM file with the
-    /// authorities to trust instead of the system's.
+    /// A server that is reached over TCP. `token` is the user's login token. `ca_file` is a PEM
+    /// file of CA certificates to trust instead of the system trust store.
     Tcp { remote: Remote, token: Option<String>, ca_file: Option<String> },
 }
 
 impl Place {
-    /// Finds the server that the user names. If the user names no server, tries the usual addresses
-    /// and sockets.
+    /// Locates the server that the user specified. If the user did not specify a server, tries the
+    /// Unix sockets in the default data folders, and then the saved login.
     pub(super) fn find(common: &Common) -> Result<Self, CliError> {
         if let Some(url) = &common.url {
             let remote = Remote::parse(url)?;
-            // The scheme counts, too: the token of a login over HTTPS never travels without TLS.
+            // Use the saved login only if its scheme, host and port all match the URL. A token that
+            // was obtained over HTTPS is thus never sent without TLS.
             let same = |saved: &Saved| Remote::parse(&saved.url).is_ok_and(|other| other == remote);
             let (token, ca_file) =
                 Saved::load().filter(same).map(|saved| (saved.token, saved.ca_file)).unzip();
@@ -135,14 +136,18 @@ impl Place {
         Err(CliError::NoServer { looked: looked.join(", ") })
     }
 
-    /// Finds the server for a command that concerns one node. A stored login must not lead such a
-    /// command to another machine while the node of this machine is merely stopped.
+    /// Locates the server for a command that acts on one specific node. Returns an error if a node
+    /// is installed on this machine but is not running. If the local node is stopped, the CLI must
+    /// not fall back to the server that the user last logged in to. That server might be a
+    /// different node on another machine.
     pub(super) fn find_own(common: &Common) -> Result<Self, CliError> {
         let place = Self::find(common)?;
         if common.url.is_some() || matches!(place, Self::Socket(_)) {
             return Ok(place);
         }
-        // The folder of a service is closed to other users, who then use their login.
+        // An ordinary user cannot read the data folder of a system service. Without permission to
+        // read the service's data folder, the CLI cannot see that a node is installed on this
+        // machine. The command then goes to the server that the user last logged in to.
         if let Some(own) = usual_folders().into_iter().find(|one| one.join("node.key").exists()) {
             return Err(CliError::NotRunning(own));
         }
@@ -157,7 +162,7 @@ impl Place {
         }
     }
 
-    /// Returns the host name at which other programs can reach the same server.
+    /// Returns the server's host name, for use in example commands such as `mosquitto_sub`.
     pub(super) fn host(&self) -> String {
         match self {
             Self::Socket(_) => "localhost".to_owned(),
@@ -167,7 +172,8 @@ impl Place {
 }
 
 impl Common {
-    /// Returns the CA file that the user names. An empty variable names none.
+    /// Returns the CA file that the user specified. An empty `TERN_CA_FILE` environment variable is
+    /// treated as unset.
     pub(super) fn ca_file(&self) -> Option<String> {
         self.ca_file.clone().filter(|file| !file.is_empty())
     }
@@ -186,9 +192,10 @@ fn usual_folders() -> Vec<PathBuf> {
 pub(crate) struct Client {
     place: Place,
     runtime: Runtime,
-    /// The settings of TLS, if the server speaks HTTPS.
+    /// The TLS configuration, if the server uses HTTPS.
     tls: Option<Arc<ClientConfig>>,
-    /// Time limit for the server to begin its answer, and again to end it.
+    /// Timeout for receiving a response. The timeout applies once to the response headers, and then
+    /// again to the body.
     patience: Duration,
 }
 
@@ -207,12 +214,12 @@ impl Client {
         Ok(Self { place, runtime, tls, patience: CALL_TIME_MAX })
     }
 
-    /// Sets another time limit for the server's answers.
+    /// Overrides the timeout for the server's responses.
     pub(crate) fn within(self, patience: Duration) -> Self {
         Self { patience, ..self }
     }
 
-    /// Returns the address or socket of the server.
+    /// Returns the server's endpoint, which is either a network address or a Unix socket path.
     pub(super) const fn place(&self) -> &Place {
         &self.place
     }
@@ -257,9 +264,9 @@ impl Client {
         })
     }
 
-    /// Sends a POST request, and passes each part of the received file to `each`.
+    /// Sends a POST request, and passes each chunk of the response body to the `each` callback.
     ///
-    /// * Errors: the server or `each` returns an error, or the file ends too early.
+    /// * Errors: the server or the callback returns an error, or the download is truncated.
     pub(super) fn download(
         &self,
         path: &str,
@@ -282,7 +289,7 @@ impl Client {
         })
     }
 
-    /// Reads JSON lines until the server ends the stream or `each` returns an error.
+    /// Reads JSON lines until the server closes the stream or the `each` callback returns an error.
     pub(super) fn stream(
         &self,
         path: &str,
@@ -377,11 +384,12 @@ impl Client {
         }
     }
 
-    /// Makes the error for a request that the server refused. If the user must log in again, the
-    /// text says how.
+    /// Builds the error for a request that the server rejected. If the user needs to log in again,
+    /// the error message explains how.
     fn refused(&self, status: StatusCode, bytes: &[u8]) -> CliError {
         let body: Value = serde_json::from_slice(bytes).unwrap_or_else(|_| json!({}));
-        // An answer without a message comes from another program, such as a reverse proxy.
+        // An error response without a `message` field comes from some other program, such as a
+        // reverse proxy.
         let foreign = || {
             let hint = if status.is_redirection() { ": does it need https://?" } else { "" };
             format!("{} answers {status}{hint}", self.place.name())
@@ -410,8 +418,8 @@ impl Client {
     }
 }
 
-/// Makes the error for a failure of TLS. If the text is about authorities, it also says which ones
-/// were trusted, and how to name others.
+/// Builds the error for a TLS failure. If the failure concerns certificate authorities, the message
+/// also says which CAs are currently trusted and how to specify a different CA file.
 fn distrusted(remote: &Remote, ca_file: Option<&str>, mut why: String) -> CliError {
     if why.contains("CA file") || ca_file.is_some_and(|file| why.starts_with(file)) {
         let trusted = ca_file.unwrap_or("the system's authorities");
@@ -435,7 +443,8 @@ where
     sender.send_request(request).await
 }
 
-/// Marks an answer that may be outdated, and prints a warning to standard error.
+/// Adds `"stale": true` to a JSON response, and warns on standard error that the data might be out
+/// of date.
 fn mark_stale(answer: &mut Value) {
     if let Value::Object(fields) = answer {
         fields.insert("stale".to_owned(), json!(true));
@@ -459,7 +468,7 @@ pub(crate) fn part(text: &str) -> String {
     escaped
 }
 
-/// Makes a URL query string from those pairs that have a value.
+/// Builds a URL query string from name-value pairs, skipping pairs whose value is `None`.
 pub(super) fn query(pairs: &[(&str, Option<String>)]) -> String {
     let given = pairs.iter().filter_map(|(name, value)| Some((*name, value.as_ref()?)));
     let pairs: Vec<_> = given.map(|(name, value)| format!("{name}={}", part(value))).collect();

@@ -1,7 +1,8 @@
-//! Runs `tern cluster ..`, which shows the members of the cluster, and adds and removes nodes.
+//! Implements the `tern cluster` commands, which show the cluster's members, and add or remove
+//! nodes.
 //!
-//! The results and the status are worded like those of EMQX's `emqx_ctl cluster`. Scripts written
-//! for EMQX thus also work with Tern.
+//! The command output uses the same wording as EMQX's `emqx_ctl cluster`. Scripts written for EMQX
+//! thus also work with Tern.
 
 use std::time::{Duration, Instant};
 
@@ -15,45 +16,53 @@ use super::netsplit;
 use super::print::{Out, clean, table};
 use super::upgrade::{self, UpgradeCommand};
 
-/// Longest time that a command waits for a node to restart.
+/// How long a command waits for a node to restart.
 const RESTART_MAX: Duration = Duration::from_secs(30);
-/// Longest time without progress that a command waits for a node to join a cluster.
+/// The command stops waiting for a node to join the cluster if the join makes no progress for this
+/// long.
 const JOIN_MAX: Duration = Duration::from_secs(120);
-/// Time between two requests for the state of the cluster.
+/// The interval at which a command polls the cluster status.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// The first words of the error message from a node that is starting.
+/// The prefix of the error message that a node returns while it is booting.
 const STARTING: &str = "the node is starting";
-/// First words of the error message for an operation with an unknown outcome.
+/// The prefix of the error message that a node returns when the outcome of an operation is unknown.
 const UNKNOWN: &str = "the outcome is not known";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
-    /// Form one cluster with another node; one without devices sets its data aside and joins.
+    /// Form one cluster with another node. Whichever node has no devices joins the other node's
+    /// cluster. The joining node's previous data is archived.
     #[command(after_help = super::teach::CLUSTER_JOIN)]
     Join {
-        /// name@host, name@host:port or host:port of the other node.
+        /// The other node, given as name@host, name@host:port or host:port.
         node: String,
-        /// Join even if this node has devices; they are set aside.
+        /// Join the other node's cluster even if devices are registered on this node. This node's
+        /// data is moved to an archive folder and is no longer used.
         #[arg(long)]
         discard_local: bool,
     },
-    /// Take this node out of its cluster; it runs on without data and does not serve.
+    /// Take this node out of its cluster; the node keeps running, but has no data and handles no
+    /// traffic.
     Leave,
-    /// Let a node that left its cluster, or was removed, serve as a new cluster of its own.
+    /// Turn a node that has left its cluster, or was removed from it, into a new single-node
+    /// cluster.
     Standalone,
-    /// Remove another member from the cluster, whether it runs or not.
+    /// Remove another member from the cluster, whether or not that member is running.
     #[command(visible_alias = "force-leave")]
     Remove {
         /// Name or raft id of the member.
         node: String,
     },
-    /// Go on alone with this node's data, when most nodes of the cluster are lost for good.
+    /// Create a new single-node cluster from this node's data. Use this command if a majority of
+    /// the nodes is permanently lost.
     #[command(after_help = super::teach::CLUSTER_RECOVER)]
     Recover {
-        /// What only the lost nodes knew is gone.
+        /// Confirm that you accept losing, for good, any data that was stored only on the lost
+        /// nodes.
         #[arg(long)]
         accept_data_loss: bool,
-        /// Let all devices activate again, because this node was out of date for long.
+        /// End all device sessions, so that every device must activate again. Use this option if
+        /// this node's data is far out of date.
         #[arg(long)]
         end_sessions: bool,
     },
@@ -61,33 +70,37 @@ pub(super) enum ClusterCommand {
     Status,
     /// List the members of the cluster, one per line.
     List {
-        /// Also show each member's addresses, starts and missing log entries.
+        /// Also show each member's address, boot count and number of missing log entries.
         #[arg(long)]
         detailed: bool,
     },
-    /// Show which nodes can talk with each other, and who decides.
+    /// Show which nodes can reach each other, and which nodes have a quorum.
     Netsplit,
-    /// Show or change the settings of the whole cluster while it runs.
+    /// Show or change cluster-wide settings without a restart.
     #[command(after_help = super::teach::CLUSTER_SET)]
     Set {
-        /// How long the cluster waits for a member that is away, like 5m; 0 for ever.
+        /// How long the cluster waits for an unreachable member, for example 5m. After this
+        /// timeout, the member is marked as `cleaned`. Use 0 to wait forever.
         #[arg(long)]
         autoclean: Option<String>,
-        /// Members that must remain when the cluster gives up one.
+        /// An unreachable member is marked as `cleaned` only if at least this many members remain.
+        /// If too few members would remain, the cluster keeps waiting for the unreachable member to
+        /// return.
         #[arg(long)]
         min_members: Option<u32>,
-        /// Which member of a shared MQTT subscription gets a message: round_robin, hash_topic,
-        /// hash_clientid or sticky.
+        /// How the broker picks the subscriber that receives a message in a shared MQTT
+        /// subscription: round_robin, hash_topic, hash_clientid or sticky.
         #[arg(long)]
         shared_strategy: Option<String>,
     },
-    /// Show how far an upgrade to a new version is, or finish it.
+    /// Show the progress of an upgrade to a new version, or finish the upgrade.
     #[command(after_help = upgrade::HELP)]
     Upgrade {
         #[command(subcommand)]
         command: Option<UpgradeCommand>,
     },
-    /// Show where the cluster's cookie is and how to copy it to another machine, or change it.
+    /// Locate or change the cluster's shared secret (cookie), or show how to copy the secret to
+    /// another machine.
     Cookie {
         #[command(subcommand)]
         command: Option<CookieCommand>,
@@ -148,7 +161,7 @@ fn join(node: &str, discard_local: bool, client: &Client, out: &Out) -> Result<(
     await_join(&answer, client, out)
 }
 
-/// Waits for the end of a join that the server has begun, and prints the result.
+/// Waits until the node has finished joining the cluster, and prints the result.
 pub(super) fn await_join(answer: &Value, client: &Client, out: &Out) -> Result<(), CliError> {
     if answer["state"] != json!("underway") {
         return out.done(answer["message"].as_str().unwrap_or_default(), answer);
@@ -158,8 +171,8 @@ pub(super) fn await_join(answer: &Value, client: &Client, out: &Out) -> Result<(
     finish(JOINED, &info, out)
 }
 
-/// Repeats a request while the node restarts. If an earlier attempt has already succeeded, the
-/// node's answer to the repeated request says this.
+/// Retries a request while the node is restarting. If an earlier attempt had already succeeded, the
+/// response to the retry says so.
 fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, CliError> {
     let since = Instant::now();
     let mut starts = false;
@@ -169,7 +182,8 @@ fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, 
                 if (starts || message.starts_with(STARTING) || message.starts_with(UNKNOWN))
                     && since.elapsed() < RESTART_MAX =>
             {
-                // A node has no quorum for a moment after its start.
+                // Keep retrying on any 503 from now on, because a node that has just booted needs a
+                // moment to reach a quorum.
                 starts = true;
                 std::thread::sleep(LOOK_EVERY);
             }
@@ -178,7 +192,8 @@ fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, 
     }
 }
 
-/// Waits until the joining node is a voting member, and shows its progress.
+/// Shows the progress of a node that is joining the cluster, and returns when the node has become a
+/// voting member.
 fn wait_for(client: &Client, joiner: &str) -> Result<Value, CliError> {
     let mut progress = Progress { shown: String::new(), since: Instant::now() };
     let mut starts = false;
@@ -226,7 +241,7 @@ fn wait_for(client: &Client, joiner: &str) -> Result<Value, CliError> {
 
 struct Progress {
     shown: String,
-    /// Time of the last change in the displayed progress.
+    /// The time at which the progress message last changed.
     since: Instant,
 }
 
@@ -240,8 +255,9 @@ impl Progress {
     }
 }
 
-/// Returns whether the node works in another cluster than before. A node that founds a cluster
-/// answers before the log has recorded its members.
+/// Returns whether the node is now operating in a different cluster than before. An empty member
+/// list means that the new cluster is not ready yet. A new cluster starts answering API requests
+/// before it has recorded its first member.
 fn is_another(before: &Value, info: &Value) -> bool {
     let has_members = info["members"].as_array().is_some_and(|members| !members.is_empty());
     info["clusterId"] != before["clusterId"] && info["quorum"] == json!(true) && has_members
@@ -261,8 +277,9 @@ fn leave(client: &Client, out: &Out) -> Result<(), CliError> {
             Err(CliError::Refused { status: 503, .. }) => {
                 progress.show(&format!("{own} sets its data aside and starts alone"));
             }
-            // The user no longer exists on the node, because the node has moved its old data to a
-            // separate folder.
+            // When a node leaves the cluster, it archives its data, including the user accounts.
+            // The CLI's account then no longer exists on the node, so the node responds with 401.
+            // Treat this authentication failure as a sign that the node has left the cluster.
             Err(CliError::Refused { status: 401, .. }) => {
                 return out.done(LEFT, &json!({"state": "done", "message": LEFT, "node": own}));
             }
@@ -284,7 +301,8 @@ fn recover(accepts: bool, end_sessions: bool, client: &Client, out: &Out) -> Res
         return Err(CliError::Usage(text.to_owned()));
     }
     let before = match client.get("/api/v1/cluster") {
-        // A node on a copied data folder waits, and does not know its cluster yet.
+        // A node that has booted from a copied data folder might respond with 503, because it does
+        // not know its cluster yet.
         Err(CliError::Refused { status: 503, .. }) => Value::Null,
         answer => answer?,
     };
@@ -310,7 +328,7 @@ fn recover(accepts: bool, end_sessions: bool, client: &Client, out: &Out) -> Res
     }
 }
 
-/// Printed after the removal of a node that nobody reaches.
+/// The warning that is printed after an unreachable node has been removed from the cluster.
 const MAY_HAVE_FRAMES: &str = "that node was not reached. It may have acknowledged readings that \
      no other node has. Before you erase its disk, start it and let it join the cluster again: \
      the readings then become events";
@@ -346,8 +364,8 @@ fn finish(message: &str, info: &Value, out: &Out) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Prints the server's advice to standard error, so that programs that read standard output do not
-/// get it.
+/// Prints the server's advice to standard error, so that the advice does not disturb programs that
+/// parse standard output.
 fn advise(info: &Value) {
     for text in info["advice"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         eprintln!("note: {}", clean(text));
@@ -370,7 +388,8 @@ fn full_disks(info: &Value) -> Option<String> {
     (!names.is_empty()).then(|| format!("disk full: {}", names.join(", ")))
 }
 
-/// Returns the members as a list of Erlang tuples, as scripts for EMQX expect it.
+/// Formats the members as a list of Erlang tuples, which is the format that scripts written for
+/// EMQX expect.
 fn status_line(info: &Value) -> String {
     let atoms = |running| {
         let quoted: Vec<_> = names(info, running).iter().map(|name| format!("'{name}'")).collect();
@@ -384,8 +403,8 @@ fn status_line(info: &Value) -> String {
     format!("Cluster status: [{}]", parts.join(",\n                 "))
 }
 
-/// Returns the state of the cluster as JSON, with the same lists of names as newer versions of EMQX
-/// have.
+/// Returns the cluster status as JSON, adding the `running_nodes` and `stopped_nodes` lists that
+/// newer EMQX versions provide.
 fn with_lists(info: &Value) -> Value {
     let mut info = info.clone();
     info["running_nodes"] = json!(names(&info, true));

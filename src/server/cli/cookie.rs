@@ -1,4 +1,5 @@
-//! Runs `tern cluster cookie ..`, which shows, makes, rotates and imports the cluster's cookie.
+//! Implements `tern cluster cookie`, which locates, generates, rotates and imports the cluster's
+//! shared secret (cookie).
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -17,9 +18,10 @@ use super::upgrade::if_older;
 use crate::data::DataFolder;
 use crate::world::draw;
 
-/// Longest file with a cookie that is read, in bytes.
+/// Maximum number of bytes to read from a cookie file.
 const FILE_BYTES_MAX: u64 = 8 * 1024;
-/// The phases of a rotation: the name in the API, and what the members then do.
+/// The phases of changing the cluster cookie. Each entry holds the phase's API name and the
+/// progress message shown to the user.
 const PHASES: [(&str, &str); 3] = [
     ("accept", "both cookies are accepted by"),
     ("use", "the new cookie is used by"),
@@ -39,27 +41,29 @@ Run it on the machine of the node that was left behind, then restart that node."
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CookieCommand {
-    /// Generate a new cookie and print it; nothing else changes.
+    /// Generate a new shared secret (cookie) and print it, without changing anything.
     New,
-    /// Change the cookie of all members while they run.
+    /// Change the cluster's shared secret (cookie) on all members, without a restart.
     #[command(after_help = ROTATE)]
     Rotate {
-        /// File with the new cookie, or - for standard input.
+        /// File that contains the new shared secret. Use `-` to read from standard input.
         #[arg(long, value_name = "FILE")]
         file: Option<PathBuf>,
-        /// Go on without members that are away; they then need `tern cluster cookie import`.
+        /// Continue even if some members are unreachable. You must then install the new secret on
+        /// those members yourself, with `tern cluster cookie import`.
         #[arg(long)]
         force: bool,
     },
-    /// Give the cluster's cookie to a node that a rotation has left behind.
+    /// Install the cluster's current shared secret (cookie) on a node that missed a change of the
+    /// secret.
     #[command(after_help = IMPORT)]
     Import {
-        /// File with the cookie, or - for standard input.
+        /// File that contains the shared secret, or - for standard input.
         file: PathBuf,
     },
 }
 
-/// Runs a `tern cluster cookie` command. Only the rotation needs a server.
+/// Runs a `tern cluster cookie` command. Only the `rotate` subcommand needs a running server.
 pub(super) fn cookie(
     command: Option<&CookieCommand>,
     common: &Common,
@@ -146,7 +150,7 @@ fn names(list: &Value) -> Option<String> {
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-/// Shows where the cookie of the cluster is stored.
+/// Prints the path of the file that holds the cluster's shared secret (cookie).
 fn show(common: &Common, out: &Out) -> Result<(), CliError> {
     let folder = folder_of(common)?;
     let path = folder.cookie_file();

@@ -1,5 +1,5 @@
 //! Asks the user for confirmation before a command deletes something, and shows what else is
-//! deleted with it. Without a terminal, the command asks nothing.
+//! deleted with it. The confirmation prompt is skipped if the command is not running in a terminal.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
@@ -9,15 +9,14 @@ use serde_json::Value;
 use super::client::{CliError, Client, part, query};
 use super::print::{Out, clean};
 
-/// Maximum number of names per kind of object that the command shows before it asks for
-/// confirmation.
+/// Maximum number of names that the confirmation prompt lists for each type of object.
 const NAMES_MAX: usize = 5;
 const DEVICES: &str = "device (keys, activation and waiting downlinks included)";
 
-/// The option that turns off the question before a deletion.
+/// The option that skips the confirmation prompt before a deletion.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(super) struct Sure {
-    /// Delete without asking. Without a terminal, the command never asks.
+    /// Delete without asking. The command never asks for confirmation unless it runs in a terminal.
     #[arg(long, short)]
     yes: bool,
 }
@@ -29,11 +28,13 @@ impl Sure {
         self.ask(out, &format!("device {device}"), lost)
     }
 
-    /// Lists what the deletion of `what` also deletes, and asks for confirmation.
+    /// Lists everything that will be deleted along with an object, and asks for confirmation. The
+    /// prompt refers to the object by the text in the `what` argument, for example
+    /// `gateway my-gateway`.
     ///
-    /// * `lost`: a function that returns what else is deleted. The command calls the function only
-    ///   if it can ask the user on a terminal.
-    /// * Errors: the user answered no.
+    /// * `lost`: a callback that lists everything that will be deleted along with the object. The
+    ///   callback only runs if the command is interactive.
+    /// * Errors: the user declined the confirmation prompt.
     pub(super) fn ask(
         self,
         out: &Out,
@@ -54,7 +55,7 @@ impl Sure {
             return Ok(());
         }
         eprint!("Delete? [y/N] ");
-        // Show the question before waiting for the answer.
+        // Flush the prompt, so that it is visible before the command waits for input.
         let _ = io::stderr().flush();
         let mut answer = String::new();
         let read = io::stdin().lock().read_line(&mut answer);
@@ -97,8 +98,8 @@ pub(super) fn with_tenant(client: &Client, name: &str) -> Result<Vec<String>, Cl
     ]))
 }
 
-/// Checks that no device uses a device profile. The result is always an empty list, because the
-/// deletion of a profile deletes nothing else.
+/// Returns an error if the given device profile is still assigned to a device. Deleting an unused
+/// profile deletes nothing else, so the returned list of side effects is always empty.
 pub(super) fn with_profile(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
     match count_devices(client, ("deviceProfileId", name))? {
         (0, ..) => Ok(Vec::new()),
@@ -106,15 +107,14 @@ pub(super) fn with_profile(client: &Client, name: &str) -> Result<Vec<String>, C
     }
 }
 
-/// Makes the error for a device profile that devices still use. The text tells how to assign
-/// another profile to the devices.
+/// Builds the error for an attempt to delete a device profile that is still in use. The error
+/// message explains how to assign a different profile to the devices.
 pub(super) fn in_use(message: &str, name: &str) -> CliError {
     let next = "give them another one: tern device update DEVICE --profile NAME";
     CliError::Usage(format!("{message} (tern device list --profile {name}); {next}"))
 }
 
-/// Returns texts about the other effects of deleting a user, for example that the user's logins
-/// end.
+/// Describes the side effects of deleting a user, such as ending the user's login sessions.
 pub(super) fn with_user(client: &Client, name: &str) -> Result<Vec<String>, CliError> {
     let one = client.get(&format!("/api/users/{}", part(name)))?;
     let id = text(&one["user"], "id");
@@ -137,7 +137,8 @@ fn text(object: &Value, field: &str) -> String {
 
 /// Fetches the first thousand entries of a list from the server.
 fn rows(client: &Client, path: &str, (of, id): (&str, &str)) -> Result<Vec<Value>, CliError> {
-    // Omit device profiles without a tenant, because the deletion of a tenant does not affect them.
+    // When listing a tenant's device profiles, leave out the global profiles. Global profiles
+    // belong to no tenant, so they are not deleted with the tenant.
     let own = ("tenantOnly", Some("true".to_owned()));
     let asked = query(&[("limit", Some("1000".to_owned())), (of, Some(id.to_owned())), own]);
     let found = client.get(&format!("{path}{asked}"))?;
@@ -151,21 +152,23 @@ fn count_devices(client: &Client, (of, id): (&str, &str)) -> Result<Kind<'static
     Ok((usize::try_from(count).unwrap_or(usize::MAX), DEVICES, Vec::new()))
 }
 
-/// Returns the names of the MQTT accounts for which `goes` returns true.
+/// Returns the names of the MQTT accounts that match the given predicate.
 fn accounts(client: &Client, goes: impl Fn(&Value) -> bool) -> Result<Vec<String>, CliError> {
     let found = client.get("/api/v1/mqtt-users?limit=1000")?;
     let rows = found["result"].as_array().cloned().unwrap_or_default();
     Ok(rows.iter().filter(|row| goes(row)).map(|row| text(row, "name")).collect())
 }
 
-/// Deleted objects of one kind: number, kind and names.
+/// Describes a group of objects to be deleted, all of the same type. The tuple holds the number of
+/// objects, the type name, and the objects' names.
 type Kind<'a> = (usize, &'a str, Vec<String>);
 
 fn of(kind: &str, names: Vec<String>) -> Kind<'_> {
     (names.len(), kind, names)
 }
 
-/// Returns one line for each kind of deleted objects, like `2 gateways: roof, cellar`.
+/// Returns one line for each type of object that will be deleted, such as
+/// `2 gateways: roof, cellar`.
 fn lines(kinds: &[Kind<'_>]) -> Vec<String> {
     let there = kinds.iter().filter(|(count, ..)| *count > 0);
     let line = |(count, kind, names): &Kind<'_>| {

@@ -39,10 +39,10 @@ pub(super) enum DeviceCommand {
         application: Option<String>,
         #[arg(long)]
         profile: Option<String>,
-        /// JoinEUI (AppEUI) that the device's join-requests must have.
+        /// The device's JoinEUI (AppEUI). Join-requests with any other JoinEUI are rejected.
         #[arg(long)]
         join_eui: Option<String>,
-        /// Whether frames of the device are ignored.
+        /// Whether the server ignores all frames from the device.
         #[arg(long)]
         disabled: Option<bool>,
         /// Whether an ABP device is allowed to restart its frame counter at 0.
@@ -69,9 +69,11 @@ pub(super) enum DeviceCommand {
     Activate(ActivateArgs),
     /// End the activation of a device.
     Deactivate { device: String },
-    /// Forget the used DevNonces of a device, so that it can join again after a reset.
+    /// Clear a device's DevNonce history, so that the device can join again after it has been
+    /// reset.
     FlushNonces { device: String },
-    /// Register many devices from a CSV or JSON file, also with sessions of another server.
+    /// Register many devices from a CSV or JSON file, which can include active sessions exported
+    /// from another network server.
     #[command(after_help = teach::DEVICE_IMPORT)]
     Import(import::ImportArgs),
 }
@@ -79,8 +81,8 @@ pub(super) enum DeviceCommand {
 /// Options for the root keys of a device.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct KeyArgs {
-    /// AppKey, 32 hexadecimal digits. Up to LoRaWAN 1.0.4, the AppKey is the only root key, and the
-    /// REST API calls it nwkKey.
+    /// AppKey, 32 hexadecimal digits. In LoRaWAN 1.0.x, the AppKey is the only root key. The REST
+    /// API uses the LoRaWAN 1.1 names, so it stores this key in the field nwkKey.
     #[arg(long, value_name = "KEY")]
     app_key: Option<String>,
     /// NwkKey of LoRaWAN 1.1.
@@ -89,7 +91,7 @@ pub(super) struct KeyArgs {
 }
 
 impl KeyArgs {
-    /// Checks the form of the keys before the command sends anything to the server.
+    /// Validates the format of the keys before the command sends anything to the server.
     ///
     /// * Errors: a malformed key.
     fn check(&self) -> Result<(), CliError> {
@@ -116,15 +118,16 @@ pub(super) struct AddArgs {
     dev_eui: String,
     #[arg(long)]
     name: Option<String>,
-    /// Application; can be left out if there is only one.
+    /// Application that the device belongs to; can be left out if only one application exists.
     #[arg(long)]
     application: Option<String>,
-    /// Device profile; can be left out if there is only one.
+    /// Device profile to use; can be left out if only one profile exists.
     #[arg(long)]
     profile: Option<String>,
     #[command(flatten)]
     keys: KeyArgs,
-    /// JoinEUI (AppEUI) that the device's join-requests must have; by default any.
+    /// Only accept join-requests that carry this JoinEUI (AppEUI); by default, any JoinEUI is
+    /// accepted.
     #[arg(long)]
     join_eui: Option<String>,
     #[arg(long)]
@@ -139,7 +142,7 @@ pub(super) struct AddArgs {
 #[derive(Clone, Debug, Args)]
 pub(super) struct ActivateArgs {
     device: String,
-    /// DevAddr; by default the server draws one.
+    /// DevAddr; by default the server picks a random address.
     #[arg(long)]
     dev_addr: Option<String>,
     #[arg(long, value_name = "KEY")]
@@ -227,8 +230,8 @@ pub(super) fn device(command: DeviceCommand, client: &Client, out: &Out) -> Resu
     }
 }
 
-/// Returns the identifier of the entry if a list has only one entry. If the list has several
-/// entries, the error asks the user to choose one.
+/// Fetches a list from the server, and returns the ID of the list's only entry. If the list has
+/// several entries, the error asks the user to choose one.
 fn the_only(client: &Client, path: &str, flag: &str, how: &str) -> Result<String, CliError> {
     let list = client.get(&format!("{path}?limit=20"))?;
     let items = list["result"].as_array().cloned().unwrap_or_default();
@@ -264,7 +267,9 @@ fn add(args: &AddArgs, client: &Client, out: &Out) -> Result<(), CliError> {
         "description": args.description, "skipFcntCheck": args.skip_fcnt_check});
     args.tags.add_to(&mut object);
     let Some(keys) = args.keys.body() else {
-        // Read the profile first, so that an error cannot leave a half-configured device.
+        // Fetch the profile before creating the device. If the device were created first and
+        // fetching its profile then failed, the command would report an error although the device
+        // exists.
         let profile = client.get(&format!("/api/device-profiles/{}", part(&profile)))?;
         let answer = client.post("/api/devices", &json!({"device": object}))?;
         let eui = &args.dev_eui;
@@ -315,7 +320,7 @@ fn activate(args: &ActivateArgs, client: &Client, out: &Out) -> Result<(), CliEr
 
 #[derive(Debug, Subcommand)]
 pub(super) enum QueueCommand {
-    /// Show the downlinks that wait for a device.
+    /// Show the downlinks that are queued for a device.
     #[command(visible_alias = "get")]
     List { device: String },
     /// Queue a downlink.
@@ -323,7 +328,7 @@ pub(super) enum QueueCommand {
     Push(PushArgs),
     /// Remove a downlink from the queue, unless it is already being sent.
     Delete { device: String, item: String },
-    /// Drop all downlinks that wait for a device.
+    /// Discard all downlinks that are queued for a device.
     Flush { device: String },
 }
 
@@ -342,10 +347,10 @@ pub(super) struct PushArgs {
     /// The device must acknowledge the downlink.
     #[arg(long)]
     confirmed: bool,
-    /// Drop the downlink if it is not sent by then, like 2026-11-20T18:00:00Z.
+    /// Discard the downlink if it has not been sent by this time, such as 2026-11-20T18:00:00Z.
     #[arg(long, value_name = "TIME")]
     expires_at: Option<String>,
-    /// First drop all downlinks that already wait for the device.
+    /// Discard the device's queued downlinks before adding the new one.
     #[arg(long)]
     flush: bool,
 }

@@ -15,9 +15,10 @@ The setting cluster.discovery chooses the kind. `status` also works while the no
 
 #[derive(Debug, Subcommand)]
 pub(super) enum DiscoveryCommand {
-    /// Show the addresses that discovery gives, and the result of connecting to each.
+    /// Show the addresses found by node discovery, and the result of connecting to each address.
     Status,
-    /// Let a node that has left its cluster join the one that discovery finds.
+    /// Re-enable discovery after `tern cluster leave`, so that this node automatically finds and
+    /// joins a cluster.
     Enable,
 }
 
@@ -51,7 +52,8 @@ fn lines(info: &Value) -> Vec<String> {
     match list("attempts") {
         none if none.is_empty() && kind != "off" => lines.push("no address was found".to_owned()),
         none if none.is_empty() => {}
-        // The reason of a failure is too long for a column of the table.
+        // The result of each connection attempt is appended after its table row, because an error
+        // message would not fit in a table cell.
         attempts => {
             let rows = table(&columns, &attempts);
             let width = rows.iter().map(|row| row.chars().count()).max().unwrap_or(0);

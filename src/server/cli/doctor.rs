@@ -1,4 +1,5 @@
-//! Runs `tern doctor`: reads the settings as `tern serve` does, and prints what the checks find.
+//! Implements `tern doctor`, which loads the settings in the same way as `tern serve`, runs
+//! diagnostic checks and prints the results.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -39,12 +40,14 @@ pub(super) fn run(args: &ServeArgs, common: &Common, out: &Out) -> Result<ExitCo
     let mut lines: Vec<String> = findings.iter().flat_map(|one| lines(one, out)).collect();
     lines.push(format!("failures: {failures}, warnings: {warnings}"));
     let answer = json!({"checks": findings, "failures": failures, "warnings": warnings});
-    // The exit status must tell of a failure even if the reader has closed the pipe.
+    // Printing fails if standard output is a closed pipe. Ignore printing errors, because the exit
+    // status must report the result of the checks.
     let _ = out.done(&lines.join("\n"), &answer);
     Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Reads the settings. If they lack only the region, also returns the error about it.
+/// Reads the settings. `tern doctor` runs its checks even if no LoRaWAN region is configured. The
+/// function then uses a placeholder region, and also returns a message about the missing setting.
 fn settings(args: &ServeArgs, common: &Common) -> Result<(Config, Option<String>), String> {
     let mut source = args.source(common.data.as_deref()).map_err(|error| error.to_string())?;
     let mut no_region = None;
@@ -55,7 +58,9 @@ fn settings(args: &ServeArgs, common: &Common) -> Result<(Config, Option<String>
         config = source.add("default", "region", any).and_then(|()| source.finish());
     }
     let mut config = config.map_err(|error| error.to_string())?;
-    // A service gets its data folder from systemd. Find it as the other commands do.
+    // Under systemd, a node gets the path of its data folder from systemd instead of from the
+    // settings. Locate the data folder by searching for the server's Unix socket, as the other
+    // commands do.
     let data = &mut config.serve.data;
     if data == Path::new("./tern-data")
         && !data.exists()
@@ -67,7 +72,7 @@ fn settings(args: &ServeArgs, common: &Common) -> Result<(Config, Option<String>
     Ok((config, no_region))
 }
 
-/// Returns the line of a finding, and those of its advice.
+/// Formats the result of one check as output lines, followed by any advice.
 fn lines(finding: &Finding, out: &Out) -> Vec<String> {
     let (colour, word) = match finding.verdict {
         Verdict::Ok => (Colour::Green, "ok  "),

@@ -11,7 +11,8 @@ const LINES_BEFORE: usize = 20;
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct EventsArgs {
-    /// Show events after this sequence number; by default the last ones.
+    /// Show the events that follow this sequence number; by default, the most recent events are
+    /// shown.
     #[arg(long)]
     after: Option<u64>,
     /// Continue to show new events as they arrive.
@@ -142,8 +143,8 @@ pub(super) fn watch(args: &WatchArgs, client: &Client, out: &Out) -> Result<(), 
     client.stream(&path, |line| print_line(line, out))
 }
 
-/// Shows all gateways and their state. Without permission to see unregistered gateways, a user gets
-/// only the registered ones.
+/// Shows all gateways and their state. Unregistered gateways are omitted if the user lacks
+/// permission to see them.
 fn show_gateways(client: &Client, out: &Out) -> Result<(), CliError> {
     let known = client.get("/api/gateways?limit=1000")?;
     for gateway in known["result"].as_array().into_iter().flatten() {

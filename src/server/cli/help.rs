@@ -1,22 +1,24 @@
-//! Completes the text of every `--help`. Describes arguments that have no text of their own, and
-//! wraps the examples and explanations at 80 columns.
+//! Post-processes the `--help` output of every command. Adds a default description to each
+//! undocumented argument, and wraps the examples and explanations at 80 columns.
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, Command};
 
-/// Longest line of the text after the options, in columns. The text fits any terminal with at least
-/// 80 columns.
+/// Maximum line width, in columns, of the help text that follows the list of options. The help text
+/// therefore fits in any terminal that is at least 80 columns wide.
 pub(super) const COLUMNS: usize = 80;
 /// The minimum space between the two columns of a table in a help text.
 const GAP: &str = "   ";
-/// A non-breaking space. The examples contain a non-breaking space between an option and its value.
+/// A non-breaking space. Example commands in the help use a non-breaking space between an option
+/// and its value, so that wrapping keeps the two on one line.
 pub(super) const TIED: char = '\u{A0}';
-/// Maximum position of the second column in a help table. If the first column is wider, the second
-/// one begins on the next line.
+/// The maximum indentation of the second column in a help table, in characters. If a row's left
+/// cell is too wide, its right cell starts on the next line.
 const SECOND_COLUMN_MAX: usize = 56;
 
-/// Default help texts for arguments, each after the name of its argument. A command uses a default
-/// text only for arguments without a text of their own.
+/// Default `--help` descriptions for command-line arguments, as pairs of argument name and
+/// description. A default description is only used for an argument that has no help text of its
+/// own.
 const ARGUMENTS: [(&str, &str); 22] = [
     ("active", "Whether the user may log in"),
     ("admin", "Full rights"),
@@ -42,7 +44,8 @@ const ARGUMENTS: [(&str, &str); 22] = [
     ("user", "User, by login name or identifier"),
 ];
 
-/// Completes the help of a command and of all its subcommands.
+/// Adds missing argument descriptions and wraps the help text, for a command and all its
+/// subcommands.
 pub(super) fn complete(command: Command) -> Command {
     let below_text = command.get_after_help().map(ToString::to_string);
     let makes_one = command.get_name() == "add";
@@ -67,15 +70,15 @@ fn complete_argument(arg: Arg, makes_one: bool) -> Arg {
     let values = arg.get_possible_values();
     let is_choice = values.iter().map(|value| value.get_name()).eq(["true", "false"]);
     if is_choice && arg.get_action().takes_values() {
-        // Also accept the words yes and no, because people write them.
+        // Accept `yes` and `no` as well as `true` and `false`, because users often type them.
         let parser = BoolishValueParser::new();
         return arg.value_name("yes|no").hide_possible_values(true).value_parser(parser);
     }
     arg
 }
 
-/// Translates an error message about a wrong value into plain words. Returns `None` if the error is
-/// not about a wrong value.
+/// Rewrites clap's error message for an invalid value in plain language. Returns `None` if the
+/// error is not about a wrong value.
 pub(super) fn explained(error: &clap::Error) -> Option<String> {
     let plain = [
         ("value was not a boolean", "write yes or no"),
@@ -90,10 +93,11 @@ pub(super) fn explained(error: &clap::Error) -> Option<String> {
     Some(text.replace(theirs, ours))
 }
 
-/// Fits a help text into [`COLUMNS`] columns. Indented lines are tables or examples, and all others
-/// are running text. A paragraph that already fits stays unchanged.
+/// Fits a help text into [`COLUMNS`] columns. Indented lines are treated as tables or examples, and
+/// unindented lines as prose. A paragraph that already fits stays unchanged.
 fn fit(text: &str) -> String {
-    // A string literal that begins with `\` loses the indentation of its first line.
+    // Restore the indentation of the first example line in the help text. Rust strips the leading
+    // spaces when a string literal begins with `\` and a line break.
     let begins = text.starts_with("tern ");
     let text = if begins { format!("Examples:\n  {text}") } else { text.to_owned() };
     let lines: Vec<&str> = text.lines().collect();
@@ -131,7 +135,8 @@ fn table(lines: &[&str]) -> Vec<String> {
         let indented = line.len() - line.trim_start().len();
         match (line.trim().split_once(GAP), rows.last_mut()) {
             (Some((left, right)), _) => rows.push((left, right.trim().to_owned())),
-            // An indented line without a first column continues the row above.
+            // An indented line that is not split into two columns is a continuation of the previous
+            // row.
             (None, Some((_, right))) if indented > GAP.len() && !right.is_empty() => {
                 right.push(' ');
                 right.push_str(line.trim());
@@ -160,9 +165,9 @@ fn row(left: &str, right: &str, second: usize) -> Vec<String> {
     lines
 }
 
-/// Lays out an indented line that has only one column. Wraps a long command with a backslash at the
-/// end of the line, so that it can be pasted into a shell. The line is never broken between an
-/// option and its value.
+/// Formats an indented line of help text, such as an example command with no explanation beside it.
+/// Wraps a long command with a backslash at the end of the line, so that it can be pasted into a
+/// shell. The line is never broken between an option and its value.
 fn alone(line: &str) -> Vec<String> {
     if line.chars().count() <= COLUMNS {
         return vec![line.to_owned()];
@@ -214,7 +219,7 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
 
-    /// Calls `visit` for a command and all its subcommands.
+    /// Calls the `visit` callback for a command and for each of its subcommands.
     fn each(command: &mut Command, path: &str, visit: &mut impl FnMut(&str, &mut Command)) {
         let path = format!("{path} {}", command.get_name());
         visit(&path, command);

@@ -1,5 +1,6 @@
-//! Runs the commands that packages and containers need: `tern completions`, `tern man` and
-//! `tern health`. The completions and the man pages are made from the definitions of `--help`.
+//! Implements `tern completions`, `tern man` and `tern health`, which are needed for packaging Tern
+//! and for running it in a container. The shell completions and the man pages are generated from
+//! the same clap definitions as `--help`.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -36,7 +37,7 @@ nodes. No login is needed.";
 #[derive(Clone, Debug, Args)]
 #[command(after_help = COMPLETIONS)]
 pub(super) struct CompletionsArgs {
-    /// The shell that reads the script.
+    /// The shell to generate the completion script for.
     #[arg(ignore_case = true)]
     shell: Shell,
 }
@@ -45,10 +46,10 @@ pub(super) struct CompletionsArgs {
 #[derive(Clone, Debug, Args)]
 #[command(after_help = MAN)]
 pub(super) struct ManArgs {
-    /// The command whose page is printed, like `device add`.
+    /// Print the man page for this command, such as `device add`.
     #[arg(value_name = "COMMAND")]
     words: Vec<String>,
-    /// Write the pages of all commands into this folder.
+    /// Write the man pages of all commands into this folder.
     #[arg(long, value_name = "DIR", conflicts_with = "words")]
     dir: Option<PathBuf>,
 }
@@ -57,14 +58,15 @@ pub(super) struct ManArgs {
 #[derive(Clone, Debug, Args)]
 #[command(after_help = HEALTH)]
 pub(super) struct HealthArgs {
-    /// Succeed if the node answers, even if it is not ready.
+    /// Succeed if the node responds at all, even if it is not ready.
     #[arg(long)]
     live: bool,
 }
 
 /// Prints the script that lets a shell complete the commands of `tern`.
 pub(super) fn completions(args: &CompletionsArgs, out: &Out) -> Result<(), CliError> {
-    // The generator panics if it cannot write, so it does not get the standard output itself.
+    // Generate the script into a buffer first, because `clap_complete` would panic if writing to
+    // standard output failed.
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "tern", &mut script);
     out.line(String::from_utf8_lossy(&script).trim_end())
@@ -90,20 +92,23 @@ pub(super) fn man(args: &ManArgs, out: &Out) -> Result<(), CliError> {
     out.line(page(command).1.trim_end())
 }
 
-/// Returns the file name and the roff text of a command's page.
+/// Returns the file name and the roff source of a command's man page.
 fn page(command: &Command) -> (String, String) {
     let source = concat!("Tern ", env!("CARGO_PKG_VERSION"));
-    // The generator drops an empty date, and the following fields would move into its place.
+    // Use a single space as the man page's date, so that the date appears blank. If the date were
+    // an empty string, `clap_mangen` would omit it from the `.TH` title line. `man` would then
+    // mistake the next field for the date, and show Tern's name and version there.
     let man = Man::new(command.clone()).date(" ").source(source).manual("Tern manual");
     let mut roff = Vec::new();
     // Writing into memory does not fail.
     let _ = man.render(&mut roff);
-    // The examples and tables are laid out already, so `.nf` tells roff to keep their lines.
+    // Insert `.nf` so that roff preserves the line breaks in the examples and tables, which are
+    // already formatted.
     let text = String::from_utf8_lossy(&roff).replace("\n.SH EXTRA\n", "\n.SH NOTES\n.nf\n");
     (man.get_filename(), text)
 }
 
-/// Writes the pages of a command and of all its subcommands. Returns the number of pages.
+/// Writes the man pages of a command and all its subcommands. Returns the number of pages.
 fn write_pages(command: &Command, folder: &Path) -> std::io::Result<usize> {
     let (name, text) = page(command);
     std::fs::write(folder.join(name), text)?;
@@ -121,7 +126,8 @@ pub(super) fn health(args: &HealthArgs, common: &Common, out: &Out) -> Result<Ex
         None | Some("") => state.to_owned(),
         Some(reason) => format!("{state}: {reason}"),
     };
-    // A closed output must not turn a failed check into a success.
+    // Ignore output errors, so that a failed health check still exits with a failure status if
+    // standard output is closed.
     let _ = out.done(&clean(&text), &health);
     Ok(if args.live || health["ready"] == true { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

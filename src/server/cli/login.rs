@@ -1,5 +1,5 @@
-//! Logs in to a server on another machine. The token of the login is stored in the user's
-//! configuration folder, in a file with mode 0600.
+//! Logs in to a server on another machine. The login token is stored in the user's configuration
+//! folder, in a file with mode 0600.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -24,7 +24,7 @@ pub(super) struct LoginArgs {
     /// Login name.
     #[arg(long, default_value = "admin")]
     email: String,
-    /// Read the password from standard input instead of asking.
+    /// Read the password from standard input instead of prompting for it.
     #[arg(long)]
     password_stdin: bool,
 }
@@ -36,7 +36,8 @@ pub(super) struct Saved {
     pub(super) url: String,
     /// The token that identifies the user in later requests.
     pub(super) token: String,
-    /// Absolute path of the PEM file with the authorities that this login trusts.
+    /// Absolute path of the PEM file that lists the certificate authorities to trust for this
+    /// server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) ca_file: Option<String>,
 }
@@ -48,12 +49,13 @@ impl Saved {
         Some(own.or_else(home)?.join("tern").join("login.json"))
     }
 
-    /// Loads the last login, if there is a readable one.
+    /// Loads the saved login, if it exists and is readable.
     pub(super) fn load() -> Option<Self> {
         serde_json::from_slice(&fs::read(Self::path()?).ok()?).ok()
     }
 
-    /// Returns the server of this login. A CA file on the command line replaces the stored one.
+    /// Returns the saved URL, token and CA file that a client needs to connect to the server. A CA
+    /// file given on the command line overrides the CA file saved with the login.
     pub(super) fn place(&self, common: &Common) -> Result<Place, CliError> {
         let ca_file = common.ca_file().or_else(|| self.ca_file.clone());
         Ok(Place::Tcp {
@@ -72,7 +74,8 @@ impl Saved {
             fs::create_dir_all(folder).map_err(error)?;
         }
         let fresh = path.with_extension("new");
-        // Remove a file that a crash has left behind, because other users might be able to read it.
+        // Remove any temporary file left over from a crash, because that file might be readable by
+        // other users.
         let _ = fs::remove_file(&fresh);
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&fresh);
         let mut file = file.map_err(error)?;
@@ -82,13 +85,14 @@ impl Saved {
     }
 }
 
-/// Logs in to a server, and stores the token of the login.
+/// Logs in to a server, and saves the login token.
 pub(super) fn login(args: &LoginArgs, common: &Common, out: &Out) -> Result<(), CliError> {
     let remote = Remote::parse(&args.url)?;
-    // A new login to the same server keeps the CA file of the last one.
+    // If the user logs in to the same server again, reuse the CA file from the previous login.
     let same = |saved: &Saved| Remote::parse(&saved.url).is_ok_and(|other| other == remote);
     let ca_file = common.ca_file().or_else(|| Saved::load().filter(same)?.ca_file);
-    // Later commands may run in another folder.
+    // Save the CA file as an absolute path, because later commands might run in a different working
+    // directory.
     let ca_file = ca_file
         .filter(|_| remote.is_https)
         .map(|file| std::path::absolute(&file).map_or(file, |path| path.display().to_string()));
@@ -108,8 +112,9 @@ pub(super) fn login(args: &LoginArgs, common: &Common, out: &Out) -> Result<(), 
         path.display()
     );
     out.done(&text, &json!({"url": args.url, "expiresAt": answer["expiresAt"]}))?;
-    // The argument of `tern login` and the option `--url` have the same name, so clap also stores
-    // the URL of the login in `common.url`. Later commands get a URL only from the environment.
+    // Check which server future commands will contact by default. `common.url` cannot be used for
+    // this check: `tern login URL` overwrites it, because that argument has the same clap ID as
+    // `--url`. Read the default URL directly from `TERN_URL` instead.
     let later = Common { url: std::env::var("TERN_URL").ok(), ..common.clone() };
     if let Some(note) = Place::find(&later).ok().and_then(|place| local_first(&place, &args.url)) {
         eprintln!("{note}");
@@ -117,10 +122,10 @@ pub(super) fn login(args: &LoginArgs, common: &Common, out: &Out) -> Result<(), 
     Ok(())
 }
 
-/// Returns a note for the user if later commands use a server on this computer instead of the
-/// login.
+/// Returns a warning if later commands will talk to a local server rather than to the server that
+/// the user has just logged in to.
 ///
-/// * `place`: the server that later commands use.
+/// * `place`: the server that `tern` commands contact when no `--url` is given.
 /// * `url`: URL of the server to which the user has logged in.
 fn local_first(place: &Place, url: &str) -> Option<String> {
     let Place::Socket(socket) = place else { return None };
@@ -143,7 +148,8 @@ fn password(args: &LoginArgs) -> Result<String, CliError> {
 
 /// Reads a secret from the standard input.
 ///
-/// * `prompt`: the question on the terminal. With a prompt, the terminal hides the typed text.
+/// * `prompt`: the prompt to display on the terminal. If a prompt is given, terminal echo is turned
+///   off while the user types.
 pub(super) fn read_line(prompt: Option<&str>) -> Result<String, CliError> {
     let stdin = io::stdin();
     let hidden = prompt.and_then(|_| tcgetattr(&stdin).ok());
@@ -151,7 +157,8 @@ pub(super) fn read_line(prompt: Option<&str>) -> Result<String, CliError> {
         eprint!("{}", prompt.unwrap_or_default());
         let mut silent = shown.clone();
         silent.local_modes.remove(LocalModes::ECHO);
-        // An error does not prevent the login, but it makes the typed password visible.
+        // If turning off terminal echo fails, continue anyway, even though the password will be
+        // visible as it is typed.
         let _ = tcsetattr(&stdin, OptionalActions::Now, &silent);
     }
     let mut line = String::new();
@@ -169,8 +176,8 @@ pub(super) fn logout(common: &Common, out: &Out) -> Result<(), CliError> {
     let Some(saved) = Saved::load() else {
         return out.done("you are not logged in", &json!({}));
     };
-    // Delete the token on this computer even if the server cannot be reached. On the server, the
-    // token expires within a day.
+    // Delete the token on this computer even if the server cannot be reached. If the server misses
+    // the logout, the token still expires within a day.
     let told = saved
         .place(common)
         .and_then(Client::new)
@@ -187,7 +194,7 @@ pub(super) fn logout(common: &Common, out: &Out) -> Result<(), CliError> {
     out.done(&text, &json!({}))
 }
 
-/// Prints the version of this program, and of the server if there is one.
+/// Prints the version of this program. Also prints the server's version if a server is reachable.
 pub(super) fn version(common: &Common, out: &Out) -> Result<ExitCode, CliError> {
     let own = env!("CARGO_PKG_VERSION");
     let server = Place::find(common).and_then(Client::new);

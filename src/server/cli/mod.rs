@@ -34,11 +34,12 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use client::{CliError, Client, Place};
 use print::Out;
 
-/// The arguments of the `tern` command, with completed help texts.
+/// The parsed arguments of the `tern` command. This wrapper adds default argument descriptions to
+/// the `--help` output and wraps long lines.
 #[derive(Debug)]
 struct Cli(Line);
 
-/// A LoRaWAN network server, on one node or on several as a cluster.
+/// A LoRaWAN network server that runs on a single node or as a cluster.
 #[derive(Debug, Parser)]
 #[command(name = "tern", version, after_help = teach::TERN, max_term_width = 100)]
 struct Line {
@@ -70,7 +71,7 @@ impl FromArgMatches for Cli {
     }
 }
 
-/// Options of every command: the server to use, and the output format.
+/// Options shared by all commands: which server to use, and the output format.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Options of every command")]
 pub(crate) struct Common {
@@ -80,11 +81,11 @@ pub(crate) struct Common {
     /// Remote server, like http://10.0.0.5:8080
     #[arg(long, global = true, env = "TERN_URL", hide_env_values = true, value_name = "URL")]
     url: Option<String>,
-    /// Authority to trust for https, as PEM.
+    /// CA file (PEM) to trust for HTTPS.
     #[arg(long = "ca", global = true, env = "TERN_CA_FILE", hide_env_values = true)]
     #[arg(value_name = "FILE")]
     ca_file: Option<String>,
-    /// Print JSON for programs instead of tables.
+    /// Print JSON instead of tables.
     #[arg(long, global = true, env = "TERN_JSON", hide_env_values = true,
           value_parser = FalseyValueParser::new())]
     json: bool,
@@ -95,15 +96,16 @@ enum Command {
     /// Run a node.
     #[command(after_help = teach::serve())]
     Serve(serve::ServeArgs),
-    /// Run a node, or several, with simulated gateways and devices over real sockets.
+    /// Run a demo of one or more nodes, with simulated gateways and devices that use real sockets.
     #[command(after_help = teach::DEMO)]
     Demo(crate::demo::DemoArgs),
-    /// Look for what goes wrong on this machine and between the nodes, and say what to do.
+    /// Diagnose problems on this machine and between nodes, and suggest fixes.
     #[command(after_help = doctor::HELP)]
     Doctor(serve::ServeArgs),
-    /// Print the version of this program, and of the server if there is one.
+    /// Print the version of this program, and the server's version if a server is reachable.
     Version,
-    /// Show gateways and frames live, with a verdict and what to do about problems.
+    /// Watch gateway traffic in real time. The output shows what happened to each frame, and
+    /// suggests how to fix problems.
     #[command(after_help = teach::WATCH)]
     Watch(events::WatchArgs),
     /// Log in to a server on another machine; later commands use this login.
@@ -126,7 +128,7 @@ enum Command {
     /// Manage gateways.
     #[command(subcommand)]
     Gateway(network::GatewayCommand),
-    /// Manage the downlinks that wait for a device.
+    /// Manage the downlink queue of a device.
     #[command(subcommand)]
     Queue(device::QueueCommand),
     /// Manage the users that can log in.
@@ -141,7 +143,7 @@ enum Command {
     /// Show or disconnect the clients of the MQTT broker.
     #[command(subcommand)]
     Mqtt(mqtt::MqttCommand),
-    /// Show which nodes have MQTT subscribers of which topics.
+    /// Show which MQTT topics have subscribers on which nodes.
     Routes {
         #[command(subcommand)]
         command: Option<mqtt::RoutesCommand>,
@@ -149,35 +151,36 @@ enum Command {
     /// Show the event log.
     #[command(after_help = teach::EVENTS)]
     Events(events::EventsArgs),
-    /// Explain a frame, or check a file of frames.
+    /// Decode a LoRaWAN frame, or check a file of frames.
     #[command(subcommand)]
     Frame(frames::FrameCommand),
     /// Show the state of a node, or take it out of service.
     #[command(subcommand)]
     Node(account::NodeCommand),
-    /// Show the members of the cluster, and let nodes join or leave it.
+    /// Show the members of the cluster, and add or remove nodes.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Show how this node finds other nodes, or let it look for them again.
+    /// Show the status of automatic node discovery, or re-enable discovery.
     #[command(subcommand, after_help = discovery::TEACH)]
     Discovery(discovery::DiscoveryCommand),
-    /// Write everything that the cluster has decided to a file, while it runs.
+    /// Back up all of the cluster's committed data to a file, without stopping the cluster.
     #[command(after_help = teach::BACKUP)]
     Backup(backup::BackupArgs),
-    /// Fill an empty data folder from a backup; `tern serve` then starts a new cluster with it.
+    /// Restore a backup into an empty data folder; `tern serve` then starts a new cluster from that
+    /// folder.
     #[command(after_help = teach::RESTORE)]
     Restore(backup::RestoreArgs),
-    /// Prepare to stop this node: gateways and clients turn to other nodes, and another one leads.
+    /// Prepare this node for shutdown: hand over gateways, clients and leadership to other nodes.
     Drain(account::DrainArgs),
-    /// Say whether the node is ready, also by the exit status; for containers and scripts.
+    /// Check whether the node is ready; containers and scripts can use the exit status.
     Health(install::HealthArgs),
-    /// Print a script that lets a shell complete these commands.
+    /// Print a shell completion script for `tern`.
     Completions(install::CompletionsArgs),
-    /// Print a man page, or write all of them into a folder.
+    /// Print a man page, or write all man pages into a folder.
     Man(install::ManArgs),
 }
 
-/// Runs the command line of this process.
+/// Parses the process's command-line arguments, and runs the requested command.
 pub fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,

@@ -12,23 +12,25 @@ use super::network::ListArgs;
 use super::print::{Out, clean};
 use super::width::{pad, width_of};
 
-/// How often `tern routes check` compares the tables before it reports a difference, and how long
-/// it pauses after each comparison.
+/// Retry settings for `tern routes check`. The command makes up to five attempts to compare the
+/// nodes' route tables before it reports a mismatch. It pauses for 200 ms between attempts.
 const CHECKS: (u32, Duration) = (5, Duration::from_millis(200));
 
 #[derive(Debug, Subcommand)]
 pub(super) enum MqttCommand {
-    /// List the connected clients of all nodes, with their waiting and dropped messages.
+    /// List the connected clients of all nodes, with the number of queued and dropped messages for
+    /// each client.
     Clients(ListArgs),
-    /// List the sessions that the cluster stores, whether their clients are connected or not.
+    /// List the persistent sessions stored in the cluster, including sessions whose client is
+    /// offline.
     Sessions(ListArgs),
-    /// Disconnect a client, on whichever node it is. The client can connect again.
+    /// Disconnect a client, whichever node it is connected to. The client is allowed to reconnect.
     Kick {
         /// Name of the client's MQTT account.
         user: String,
         /// Client identifier, as `tern mqtt clients` shows it.
         client_id: String,
-        /// Also delete the client's stored session and its waiting messages.
+        /// Also delete the client's persistent session and its queued messages.
         #[arg(long)]
         session: bool,
     },
@@ -36,9 +38,10 @@ pub(super) enum MqttCommand {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum RoutesCommand {
-    /// Print the route table; `tern routes` alone does the same.
+    /// Print the route table; this is the default if `tern routes` is run without a subcommand.
     List,
-    /// Compare the route tables of all nodes; fails if they differ or a node does not answer.
+    /// Compare the route tables of all nodes. The command fails if the tables differ or a node does
+    /// not respond.
     #[command(visible_alias = "verify")]
     Check,
 }
@@ -125,8 +128,9 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// Returns the rows of the table: at each level first `+`, then `#`, then the names. Nodes appear
-/// without their hosts, unless two members would then look the same.
+/// Formats the MQTT routes as output lines, sorted by topic filter. At each topic level, `+` sorts
+/// first, then `#`, then literal text. Node names are printed without their `@host` suffix, unless
+/// two cluster members would then have the same name.
 fn lines(mut routes: Vec<Value>, members: &[&str]) -> Vec<String> {
     let short = |name: &str| clean(name.split('@').next().unwrap_or(name));
     let are_distinct =
@@ -146,7 +150,8 @@ fn lines(mut routes: Vec<Value>, members: &[&str]) -> Vec<String> {
 
 fn check(client: &Client, out: &Out) -> Result<(), CliError> {
     let mut answer = client.get("/api/v1/mqtt/routes/check")?;
-    // A subscription that is on its way looks like a difference, so only lasting differences count.
+    // The nodes' route tables differ briefly while a new subscription propagates. Compare the
+    // tables several times, and report only the differences that persist.
     for _ in 1..CHECKS.0 {
         let mut lasting = items(&answer["differences"]).to_vec();
         if lasting.is_empty() {

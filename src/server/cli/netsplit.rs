@@ -42,7 +42,8 @@ fn lines(info: &Value) -> Vec<String> {
     lines
 }
 
-/// Changes settings of the whole cluster, or shows them if `change` contains none.
+/// Applies any new values in `change` to the cluster-wide settings, and then prints the current
+/// settings.
 pub(super) fn set(change: &Value, client: &Client, out: &Out) -> Result<(), CliError> {
     if change.as_object().is_some_and(|change| change.values().any(|value| !value.is_null())) {
         client.put("/api/v1/cluster/settings", change)?;

@@ -7,22 +7,22 @@ use super::client::{CliError, Client, part, query};
 use super::delete::{Sure, in_use, with_application, with_profile, with_tenant};
 use super::print::Out;
 
-/// Options that select a part of a list.
+/// Options for filtering and paging a list.
 #[derive(Clone, Debug, Args)]
 pub(super) struct ListArgs {
     /// Text that the name must contain.
     #[arg(long)]
     pub(super) search: Option<String>,
-    /// How many entries to show, up to 1000.
+    /// Maximum number of entries to show, up to 1000.
     #[arg(long, default_value_t = 100)]
     pub(super) limit: u32,
-    /// How many entries to skip at the start.
+    /// Number of entries to skip at the beginning of the list.
     #[arg(long, default_value_t = 0)]
     pub(super) offset: u32,
 }
 
 impl ListArgs {
-    /// Makes a URL query string from these options and `more`.
+    /// Builds a URL query string from the list options and the extra parameters in `more`.
     pub(super) fn query(&self, more: &[(&str, Option<String>)]) -> String {
         let mut pairs = vec![
             ("limit", Some(self.limit.to_string())),
@@ -34,10 +34,10 @@ impl ListArgs {
     }
 }
 
-/// Options for the tags of an object.
+/// The `--tag` option, which attaches name-value pairs to an object such as a device.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct TagArgs {
-    /// A tag that every event contains; can be given more than once.
+    /// A tag to include in every event; this option can be repeated.
     #[arg(long = "tag", value_name = "NAME=VALUE", value_parser = pair)]
     pub(super) tags: Vec<(String, String)>,
 }
@@ -56,7 +56,7 @@ fn pair(text: &str) -> Result<(String, String), String> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
-/// Sets those fields of a JSON object for which the user gave a value.
+/// Copies `fields` into a JSON object, skipping the fields that the user did not specify.
 pub(super) fn set(object: &mut Value, fields: &[(&str, Option<Value>)]) {
     for (name, value) in fields {
         if let Some(value) = value {
@@ -65,12 +65,12 @@ pub(super) fn set(object: &mut Value, fields: &[(&str, Option<Value>)]) {
     }
 }
 
-/// Returns the text as a JSON value, if the user gave one.
+/// Converts an optional command-line argument to a JSON string.
 pub(super) fn text(value: Option<&String>) -> Option<Value> {
     value.map(|value| json!(value))
 }
 
-/// Fetches an object from the server, changes it, and sends it back.
+/// Fetches an object from the server, modifies it with `alter`, and sends the modified object back.
 pub(super) fn change(
     client: &Client,
     path: &str,
@@ -96,10 +96,10 @@ pub(super) enum TenantCommand {
         name: String,
         #[arg(long)]
         description: Option<String>,
-        /// The tenant cannot own gateways.
+        /// Do not allow the tenant to own gateways.
         #[arg(long)]
         no_gateways: bool,
-        /// Highest number of devices of the tenant; 0 means any number.
+        /// Maximum number of devices that the tenant can own; 0 means unlimited.
         #[arg(long, default_value_t = 0)]
         max_devices: u32,
         #[command(flatten)]
@@ -115,7 +115,7 @@ pub(super) enum TenantCommand {
         #[command(flatten)]
         tags: TagArgs,
     },
-    /// Delete a tenant and all it owns: applications, devices, gateways, accounts.
+    /// Delete a tenant and everything it owns: applications, devices, gateways and accounts.
     Delete {
         name: String,
         #[command(flatten)]
@@ -123,7 +123,8 @@ pub(super) enum TenantCommand {
     },
     /// List the users of a tenant.
     Users { name: String },
-    /// Give a user rights in a tenant; without an option the user can only read.
+    /// Give a user access to a tenant; access is read-only unless you pass one of the admin
+    /// options.
     AddUser {
         name: String,
         user: String,
@@ -190,7 +191,7 @@ pub(super) fn tenant(command: TenantCommand, client: &Client, out: &Out) -> Resu
     }
 }
 
-/// Returns the identifier in an answer of the server.
+/// Returns the `id` field of a server response.
 pub(super) fn id(answer: &Value) -> &str {
     answer["id"].as_str().unwrap_or("-")
 }
@@ -210,7 +211,7 @@ pub(super) enum ApplicationCommand {
     #[command(visible_alias = "create")]
     Add {
         name: String,
-        /// Tenant; can be left out if there is only one.
+        /// Tenant that owns the application; optional if only one tenant exists.
         #[arg(long)]
         tenant: Option<String>,
         #[arg(long)]
@@ -228,7 +229,8 @@ pub(super) enum ApplicationCommand {
         #[command(flatten)]
         tags: TagArgs,
     },
-    /// Delete an application, its devices, and the MQTT accounts limited to it.
+    /// Delete an application, its devices, and the MQTT accounts that are restricted to this
+    /// application.
     Delete {
         name: String,
         #[command(flatten)]
@@ -275,19 +277,20 @@ pub(super) fn application(
 /// Options for the LoRaWAN settings of a device profile.
 #[derive(Clone, Debug, Args)]
 pub(super) struct ProfileArgs {
-    /// Region, EU868 or US915; a new profile has the server's region by default.
+    /// Region, EU868 or US915; a new profile defaults to the server's region.
     #[arg(long)]
     region: Option<String>,
     /// LoRaWAN version, 1.0.0 to 1.0.4.
     #[arg(long, value_name = "VERSION")]
     mac_version: Option<String>,
-    /// Uplink channels of a fixed channel plan, like 8-15+65.
+    /// The uplink channels to use in a region with a fixed channel plan. For example, 8-15+65
+    /// selects channels 8 to 15 and channel 65.
     #[arg(long)]
     channels: Option<String>,
     /// RECEIVE_DELAY1 in seconds.
     #[arg(long, value_name = "SECONDS")]
     rx1_delay: Option<u32>,
-    /// How often per day the server asks for battery and link margin.
+    /// How many times per day the server asks a device for its battery level and link margin.
     #[arg(long, value_name = "A_DAY")]
     status_requests: Option<u32>,
     #[arg(long)]
@@ -324,13 +327,14 @@ pub(super) enum ProfileCommand {
     },
     /// Show a device profile.
     Get { name: String },
-    /// Add a device profile; without --tenant all tenants can use it.
+    /// Add a device profile; without --tenant, the profile is available to all tenants.
     #[command(visible_alias = "create")]
     Add {
         name: String,
         #[arg(long)]
         tenant: Option<String>,
-        /// Devices activate by personalisation (ABP) instead of joining.
+        /// Devices use activation by personalisation (ABP) instead of over-the-air activation
+        /// (OTAA).
         #[arg(long)]
         abp: bool,
         #[command(flatten)]
@@ -400,7 +404,7 @@ pub(super) struct GatewayArgs {
     /// Antenna gain in dBi, subtracted from the transmit power.
     #[arg(long, value_name = "DBI", allow_hyphen_values = true)]
     antenna_gain: Option<f64>,
-    /// Highest radiated power (EIRP) in dBm.
+    /// Maximum radiated power (EIRP) in dBm.
     #[arg(long, value_name = "DBM")]
     max_eirp: Option<i8>,
     /// Seconds between the gateway's status reports.
@@ -449,7 +453,7 @@ pub(super) enum GatewayCommand {
         #[arg(long)]
         tenant: Option<String>,
     },
-    /// List gateways that send to this server but are not registered.
+    /// List gateways that send traffic to this server but are not registered.
     Unknown,
     /// Show a gateway.
     Get { gateway: String },
@@ -459,7 +463,7 @@ pub(super) enum GatewayCommand {
         gateway_id: String,
         #[arg(long)]
         name: Option<String>,
-        /// Tenant; can be left out if there is only one.
+        /// Tenant that owns the gateway; optional if only one tenant exists.
         #[arg(long)]
         tenant: Option<String>,
         #[command(flatten)]
@@ -473,7 +477,7 @@ pub(super) enum GatewayCommand {
         #[command(flatten)]
         more: GatewayArgs,
     },
-    /// Delete a gateway; the server then ignores the frames that it receives.
+    /// Delete a gateway; the server then ignores all frames from that gateway.
     Delete {
         gateway: String,
         #[command(flatten)]

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::CliError;
 use super::width::{fit_columns, pad, width_of};
 
-/// Prints the server's answers as tables or as JSON.
+/// Prints the server's responses as tables or as JSON.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Out {
     /// Whether to print JSON instead of tables.
@@ -16,7 +16,7 @@ pub(super) struct Out {
     is_terminal: bool,
 }
 
-/// The colour in which a text is printed.
+/// The colour in which a string is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Colour {
     Plain,
@@ -35,12 +35,12 @@ impl Out {
     /// Prints one line of text.
     pub(super) fn line(&self, text: &str) -> Result<(), CliError> {
         let mut out = io::stdout().lock();
-        // If the program that reads the output closes the pipe, as `head` does, the command ends
-        // without an error.
+        // If the program that reads the output closes the pipe, as `head` does, the `tern` command
+        // exits without an error.
         writeln!(out, "{text}").and_then(|()| out.flush()).map_err(|_| CliError::Closed)
     }
 
-    /// Colours a text if the output is a terminal that shows colours.
+    /// Colours `text` if standard output is a terminal and `NO_COLOR` is not set.
     pub(super) fn paint(&self, colour: Colour, text: &str) -> String {
         let code = match colour {
             Colour::Plain => return text.to_owned(),
@@ -51,19 +51,20 @@ impl Out {
         if self.is_terminal { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
     }
 
-    /// Prints `text` for people, or the server's answer as JSON for programs.
+    /// Prints a command's result: the message `text` by default, or the server's response in JSON
+    /// mode.
     pub(super) fn done(&self, text: &str, answer: &Value) -> Result<(), CliError> {
         if self.json { self.line(&answer.to_string()) } else { self.line(text) }
     }
 
-    /// Prints a list as JSON, or as a table with some of its fields.
+    /// Prints a list as JSON, or as a table with the given columns.
     pub(super) fn list(&self, answer: &Value, columns: &[(&str, &str)]) -> Result<(), CliError> {
         if self.json {
             return self.line(&answer.to_string());
         }
         let items = answer["result"].as_array().cloned().unwrap_or_default();
-        // On a terminal, lines are cut to the width of the terminal. Lines that go to a file or a
-        // pipe are not cut.
+        // On a terminal, the table is truncated to fit the terminal's width. Output to a file or a
+        // pipe is not truncated.
         let size = rustix::termios::tcgetwinsize(io::stdout());
         let width = size.map_or(0, |size| usize::from(size.ws_col));
         for line in table_within(columns, &items, if width == 0 { usize::MAX } else { width }) {
@@ -94,12 +95,13 @@ impl Out {
     }
 }
 
-/// Returns the lines of a table whose columns are as wide as necessary.
+/// Formats `items` as the lines of a table, making each column wide enough for its contents.
 pub(super) fn table(columns: &[(&str, &str)], items: &[Value]) -> Vec<String> {
     table_within(columns, items, usize::MAX)
 }
 
-/// Returns the lines of a table whose widest columns are cut to fit a terminal.
+/// Formats `items` as the lines of a table. If the table is wider than the terminal, truncates the
+/// widest columns.
 fn table_within(columns: &[(&str, &str)], items: &[Value], terminal: usize) -> Vec<String> {
     let mut rows = vec![columns.iter().map(|(head, _)| (*head).to_owned()).collect::<Vec<_>>()];
     for item in items {
@@ -117,8 +119,8 @@ fn table_within(columns: &[(&str, &str)], items: &[Value], terminal: usize) -> V
         .collect()
 }
 
-/// Returns the text for a value in a table. Control characters are replaced, because a text from
-/// another user could otherwise control the terminal.
+/// Formats a JSON value as a table cell. Control characters are replaced, so that text entered by
+/// another user cannot send escape sequences to the terminal.
 fn cell(value: Option<&Value>) -> String {
     match value {
         None | Some(Value::Null) => "-".to_owned(),
@@ -129,14 +131,14 @@ fn cell(value: Option<&Value>) -> String {
     }
 }
 
-/// Replaces the control characters in a text.
+/// Replaces each control character in `text` with U+FFFD.
 pub(super) fn clean(text: &str) -> String {
     text.chars().map(|letter| if letter.is_control() { '\u{FFFD}' } else { letter }).collect()
 }
 
-/// Returns the fields of an answer, each with its name. The server's answer wraps the requested
-/// object in a field like `device`. The output omits the name of the outer field, so `device.name`
-/// becomes `name`.
+/// Flattens a server response into pairs of field name and value. The server wraps the requested
+/// object in an outer field such as `device`. That prefix is dropped, so `device.name` becomes
+/// `name`.
 fn fields_of(answer: &Value) -> Vec<(String, String)> {
     let mut rows = Vec::new();
     let fields = answer.as_object().map(|fields| fields.iter().collect::<Vec<_>>());

@@ -1,5 +1,5 @@
-//! A server that the command line reaches over TCP: reads its URL, and connects with or without
-//! TLS. Source: RFC 9110 §4.2 (URLs) and §7.2 (the header `Host`).
+//! Parses the URL of a remote server, and connects the CLI to that server over TCP, with or without
+//! TLS. Source: RFC 9110 §4.2 (URLs) and §7.2 (the `Host` header).
 
 use std::io;
 use std::sync::Arc;
@@ -12,18 +12,18 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::client::CliError;
 
-/// Scheme, host and port of a server. Two URLs that name the same server give equal values.
+/// Scheme, host and port of a server. Two URLs that refer to the same server parse to equal values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Remote {
     pub(super) is_https: bool,
-    /// The name or IP address, in lower case. An IPv6 address has its brackets.
+    /// The host name or IP address, in lower case. An IPv6 address includes the enclosing brackets.
     host: String,
     port: u16,
 }
 
 impl Remote {
-    /// Reads a URL. Without a scheme it means `http`. Without a port it means 8080, or 443 for
-    /// `https`.
+    /// Parses a server URL. The scheme defaults to `http`. The port defaults to 8080 for `http` and
+    /// to 443 for `https`.
     pub(super) fn parse(url: &str) -> Result<Self, CliError> {
         let wrong = || {
             CliError::Usage(format!(
@@ -46,12 +46,13 @@ impl Remote {
         Ok(Self { is_https, host: host.to_owned(), port })
     }
 
-    /// Returns the name or IP address without brackets.
+    /// Returns the host name or IP address, without the brackets around an IPv6 address.
     pub(super) fn host(&self) -> &str {
         self.host.trim_matches(['[', ']'])
     }
 
-    /// Returns the value of the header `Host`, by which a reverse proxy chooses the server.
+    /// Returns the value of the `Host` header, which a reverse proxy uses to choose the backend
+    /// server.
     pub(super) fn authority(&self) -> String {
         match (self.is_https, self.port) {
             (true, 443) => self.host.clone(),
@@ -63,7 +64,8 @@ impl Remote {
         TcpStream::connect((self.host(), self.port)).await
     }
 
-    /// Carries out the TLS handshake, in which the server must prove that it is this host.
+    /// Performs the TLS handshake, verifying that the server's certificate is valid for the host in
+    /// the URL.
     pub(super) async fn secure(
         &self,
         stream: TcpStream,

@@ -1,4 +1,5 @@
-//! Runs `tern serve`, which starts a node in this process, and `tern demo`.
+//! Implements the commands `tern serve` and `tern demo`. `tern serve` runs a node in the current
+//! process.
 
 use std::io::IsTerminal;
 use std::net::SocketAddr;
@@ -22,15 +23,16 @@ use crate::life::Life;
 use crate::ports::holder;
 use crate::run::{self, Running, ServeError};
 
-/// Configuration files that `tern serve` tries if the user names none.
+/// Configuration files that `tern serve` looks for if the user does not specify a file.
 const USUAL_FILES: [&str; 2] = ["tern.toml", "/etc/tern/tern.toml"];
 
-/// How often a node without a network address looks for one.
+/// How often a starting node checks whether its machine has a network address yet.
 const NETWORK_LOOK: Duration = Duration::from_millis(500);
-/// If a stop takes longer than this, the terminal shows the reason.
+/// If a graceful shutdown takes longer than this, the node prints a message that explains the
+/// delay.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(1);
-/// Signals within this time count as one signal, because the command `timeout` sends each signal
-/// twice.
+/// Signals that arrive within this interval are treated as one, because the `timeout` command sends
+/// each signal twice.
 const ONE_SIGNAL: Duration = Duration::from_millis(100);
 
 /// Arguments of `tern serve` and `tern doctor`.
@@ -42,13 +44,14 @@ pub(super) struct ServeArgs {
     /// Region of the devices, EU868 or US915.
     #[arg(long)]
     region: Option<String>,
-    /// Number added to every port, to run several nodes on one machine.
+    /// Offset added to every port number, so that several nodes can run on one machine.
     #[arg(long, value_name = "N")]
     port_offset: Option<u16>,
-    /// One of the settings of a node; can be given more than once.
+    /// Override a configuration value; this option can be repeated.
     #[arg(long = "set", value_name = "NAME=VALUE")]
     set: Vec<String>,
-    /// Stop when the standard input ends, so that the node ends with the process that started it.
+    /// Shut down when standard input is closed, so that the node exits together with its parent
+    /// process.
     #[arg(long, hide = true)]
     until_stdin_ends: bool,
 }
@@ -90,7 +93,7 @@ impl ServeArgs {
     }
 }
 
-/// Runs a node until it receives a signal to stop or cannot continue.
+/// Runs a node until a shutdown signal arrives or the node cannot continue.
 pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, CliError> {
     let config = await_network(&args.source(data)?);
     let config = config.map_err(|error| CliError::Usage(error.to_string()))?;
@@ -100,7 +103,8 @@ pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, Cli
     runtime()?.block_on(serve(&config, args.until_stdin_ends))
 }
 
-/// Converts the settings. At boot, a node may start before its machine has an address, and waits.
+/// Builds the node's configuration from the settings. If the machine has no network address yet, as
+/// can happen during boot, waits until an address is assigned.
 fn await_network(source: &Source) -> Result<Config, ConfigError> {
     let mut config = source.finish();
     if let Err(error @ ConfigError::NoAddress) = &config {
@@ -115,7 +119,8 @@ fn await_network(source: &Source) -> Result<Config, ConfigError> {
 
 /// Runs the command `tern demo`.
 pub(super) fn demo(args: DemoArgs, json: bool) -> Result<ExitCode, CliError> {
-    // With `--split` the nodes run in this process, and their warnings would be between the lines.
+    // `tern demo --split` runs the nodes in this process. Hide the nodes' warnings to keep the
+    // demo's output readable.
     start_logging(if args.split { "error,openraft=off" } else { "warn,openraft=error" })?;
     let ran = runtime()?.block_on(crate::demo::run(args, json));
     ran.map(|()| ExitCode::SUCCESS).map_err(|error| CliError::Serve(error.to_string()))
@@ -126,9 +131,10 @@ fn runtime() -> Result<Runtime, CliError> {
     runtime.map_err(|error| CliError::Serve(error.to_string()))
 }
 
-/// Raises this process's limit of open files to the highest allowed value. Every connection is an
-/// open file. The usual limit of 1,024 files is lower than the configurable number of connections.
-/// With the usual limit, MQTT connections could use up the files that HTTP and the disk need.
+/// Raises this process's limit on open file descriptors to the hard limit. Every connection uses a
+/// file descriptor. The common default limit of 1,024 descriptors is lower than the number of
+/// connections that the settings can allow. With only 1,024 file descriptors, MQTT connections
+/// could leave none for the HTTP server and for disk access.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
@@ -138,9 +144,9 @@ fn raise_file_limit() {
 }
 
 fn start_logging(level: &str) -> Result<(), CliError> {
-    // At the level INFO, openraft logs each of its steps. For a member that is down, openraft logs
-    // more than ten warnings per second. Operators see openraft's messages if `log.level` contains
-    // openraft.
+    // At INFO level, openraft logs every step that it takes. While a cluster member is down,
+    // openraft logs more than ten warnings per second. Suppress openraft's messages below ERROR
+    // level, unless the `log.level` setting mentions openraft explicitly.
     let quiet = ",openraft=error";
     let quiet = if level.contains("openraft") { "" } else { quiet };
     let filter = tracing_subscriber::EnvFilter::try_new(format!("{level}{quiet}"))
@@ -155,7 +161,7 @@ fn start_logging(level: &str) -> Result<(), CliError> {
 }
 
 async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliError> {
-    // Open the storage first, because that fails if another process uses the folder.
+    // Open the storage first, because opening fails if another process is using the data folder.
     let prepared = run::prepare(&config.serve).map_err(|error| explained(&error, config))?;
     if let Some(tls) = &config.tls {
         tls.watch().map_err(|error| CliError::Serve(format!("no thread for TLS: {error}")))?;
@@ -176,7 +182,8 @@ async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliE
         HttpError::Bind { address, .. } => taken("tcp", *address, "listen.http", &error),
         HttpError::Socket { .. } => CliError::Serve(error.to_string()),
     })?;
-    // Hooks that renew a certificate often send SIGHUP. A signal with a handler ends no process.
+    // Certificate renewal hooks often send SIGHUP. Install a handler so that SIGHUP does not
+    // terminate the process.
     let _hangups = config.tls.as_ref().map(|_| signal(SignalKind::hangup()));
     let ready = async |running: Running| greet(&running, &node, &http, config).await;
     let ended = tokio::select! {
@@ -203,8 +210,8 @@ async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliE
     Ok(ExitCode::SUCCESS)
 }
 
-/// Drains and then stops the node. During the drain, the HTTP server still informs load balancers
-/// that the node drains.
+/// Drains and then stops the node. During the drain, the HTTP server keeps running so that load
+/// balancers can see that the node is draining.
 async fn stop(life: &Life, http: HttpServer) {
     let mut drained = pin!(life.drain());
     if tokio::time::timeout(EXPLAIN_AFTER, drained.as_mut()).await.is_err() {
@@ -218,14 +225,14 @@ async fn stop(life: &Life, http: HttpServer) {
     life.stop().await;
 }
 
-/// Waits for a second signal to stop.
+/// Waits for a second shutdown signal.
 async fn told_again() {
     tokio::time::sleep(ONE_SIGNAL).await;
     told_to_stop(false).await;
 }
 
-/// Waits for Ctrl-C or SIGTERM, and also for the end of the standard input if `until_stdin_ends` is
-/// set.
+/// Waits for Ctrl-C or SIGTERM. If `until_stdin_ends` is set, also returns when standard input is
+/// closed.
 async fn told_to_stop(until_stdin_ends: bool) {
     let Ok(mut term) = signal(SignalKind::terminate()) else {
         let _ = tokio::signal::ctrl_c().await;
@@ -239,13 +246,14 @@ async fn told_to_stop(until_stdin_ends: bool) {
     }
 }
 
-/// Waits for the end of the standard input. Nothing can cancel a read from the terminal, so it runs
-/// in its own thread. This thread might still run when the future of this function is dropped.
+/// Waits until standard input is closed. A blocking read from the terminal cannot be cancelled, so
+/// a dedicated thread does the reading. The reader thread can outlive the future that this function
+/// returns.
 async fn stdin_ended() {
     let (tell, told) = tokio::sync::oneshot::channel();
     let wait = move || {
         let ended = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
-        // If the receiver no longer exists, the process is already stopping.
+        // If the channel's receiver has been dropped, the process is already shutting down.
         let _ = tell.send(ended);
     };
     if std::thread::Builder::new().name("stdin".into()).spawn(wait).is_ok() {
@@ -253,8 +261,8 @@ async fn stdin_ended() {
     }
 }
 
-/// Prints the state and the addresses of the node after its start, and the first admin password if
-/// it is new.
+/// Prints the node's status and addresses at startup, and the initial admin password if that
+/// password was just created.
 async fn greet(running: &Running, node: &NodeHandle, http: &HttpServer, config: &Config) {
     let data = std::fs::canonicalize(&running.data).unwrap_or_else(|_| running.data.clone());
     let join = |addresses: &[SocketAddr]| {
@@ -284,7 +292,7 @@ async fn greet(running: &Running, node: &NodeHandle, http: &HttpServer, config: 
         eprintln!("  https     tcp {address}");
     }
     if let Some(password) = &running.new_password {
-        // Print the password only on a terminal, because the log of a service must not contain it.
+        // Print the password only on a terminal, so that it never ends up in a service log.
         if std::io::stderr().is_terminal() {
             eprintln!("  user      admin, password {}", password.as_str());
         } else {
@@ -303,8 +311,8 @@ fn explained(error: &ServeError, config: &Config) -> CliError {
     CliError::Serve(error.to_string())
 }
 
-/// Makes the error for a port that is already in use. The text names the process that uses the
-/// port, and the setting to change.
+/// Builds the error for a port that is already in use. The error message names the process that
+/// holds the port, and the setting that the user should change.
 fn taken(what: &str, address: SocketAddr, option: &str, error: &dyn std::fmt::Display) -> CliError {
     let held = match holder(what, address) {
         Some(holder) => format!("; {} (pid {}) holds it", holder.name, holder.pid),

@@ -1,18 +1,19 @@
-//! Compares the help texts with a stored copy, and parses command lines as people write them.
+//! Compares the help texts with a snapshot file, and tests the parser on realistic command lines.
 
 use clap::CommandFactory;
 
 use super::*;
 
-/// The stored copy of the help texts. The command `TERN_BLESS=1 cargo test -p tern help` updates
-/// the copy.
+/// The path of the snapshot file that contains the expected help texts. Run
+/// `TERN_BLESS=1 cargo test -p tern help` to update the snapshot.
 const SNAPSHOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cli/help.txt");
 
 /// Adds the help texts of a command and of all its subcommands to `text`, at a fixed width.
 fn help_of(command: &mut clap::Command, path: &str, text: &mut String) {
     let name = command.get_name().to_owned();
     let path = if path.is_empty() { name } else { format!("{path} {name}") };
-    // The long help of a subcommand would repeat the common options, so use the short one.
+    // For nested subcommands, use the short help, because the long help would repeat the global
+    // options.
     let is_deep = path.matches(' ').count() > 1;
     let help = if is_deep { command.render_help() } else { command.render_long_help() };
     let help = help.to_string();
@@ -21,7 +22,7 @@ fn help_of(command: &mut clap::Command, path: &str, text: &mut String) {
         text.push_str(line.trim_end());
         text.push('\n');
     }
-    // The stored copy does not contain the help of `tern demo`.
+    // The snapshot test does not cover `tern demo --help`.
     let below = command.get_subcommands_mut();
     for inner in below.filter(|inner| !matches!(inner.get_name(), "help" | "demo")) {
         help_of(inner, &path, text);

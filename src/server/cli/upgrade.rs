@@ -1,4 +1,5 @@
-//! Runs `tern cluster upgrade ..`, which shows how far an upgrade is and finishes it.
+//! Implements `tern cluster upgrade ..`, which shows the progress of a rolling upgrade or finishes
+//! the upgrade.
 
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -15,13 +16,15 @@ the finish, too.";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum UpgradeCommand {
-    /// Show each member's feature level, and what is switched off until the finish.
+    /// Show the highest feature level that each member supports, and list the features that stay
+    /// disabled until you finish the upgrade.
     Status,
-    /// Switch on what the new version adds; after this there is no way back.
+    /// Finish the upgrade by enabling the new version's features; afterwards, nodes cannot be
+    /// downgraded.
     Finish,
 }
 
-/// Runs a `tern cluster upgrade` command. Without a command, shows the status.
+/// Runs a `tern cluster upgrade` command. Without a subcommand, shows the upgrade status.
 pub(super) fn upgrade(
     command: Option<&UpgradeCommand>,
     client: &Client,
@@ -39,7 +42,8 @@ pub(super) fn upgrade(
     status(&info).iter().try_for_each(|line| out.line(line))
 }
 
-/// Explains the answer of a server whose version lacks a route.
+/// Turns a 404 response into an error that tells the user to upgrade the server. A 404 means that
+/// the server is too old to have the requested endpoint.
 pub(super) fn if_older(error: CliError) -> CliError {
     if let CliError::Refused { status: 404, .. } = error {
         let text = "this node runs an older version of Tern than this command: upgrade it first";

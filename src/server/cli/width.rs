@@ -1,7 +1,7 @@
-//! Measures how wide texts are on a terminal, and fits tables into its width.
+//! Measures the display width of strings, and fits tables to the width of the terminal.
 //!
-//! Source: Unicode Standard Annex #11, East Asian Width. The tables below list whole ranges of
-//! characters, not single ones.
+//! Source: Unicode Standard Annex #11, East Asian Width. The tables below list character ranges
+//! rather than individual characters.
 
 /// Characters that are two columns wide on a terminal.
 const WIDE: [(char, char); 14] = [
@@ -20,7 +20,7 @@ const WIDE: [(char, char); 14] = [
     ('\u{1F680}', '\u{1F9FF}'),
     ('\u{20000}', '\u{3FFFD}'),
 ];
-/// Characters that take up no width on a terminal.
+/// Characters that have zero width on a terminal.
 const NARROW: [(char, char); 5] = [
     ('\u{0300}', '\u{036F}'),
     ('\u{200B}', '\u{200F}'),
@@ -28,7 +28,7 @@ const NARROW: [(char, char); 5] = [
     ('\u{FE00}', '\u{FE0F}'),
     ('\u{FE20}', '\u{FE2F}'),
 ];
-/// Minimum width of a shortened table column, in characters.
+/// Minimum width to which a table column can be truncated, in characters.
 const CUT_MIN: usize = 12;
 
 fn width_of_letter(letter: char) -> usize {
@@ -43,13 +43,13 @@ fn width_of_letter(letter: char) -> usize {
     }
 }
 
-/// Returns the number of terminal columns that a text needs.
+/// Returns the number of terminal columns that `text` occupies.
 pub(super) fn width_of(text: &str) -> usize {
     text.chars().map(width_of_letter).sum()
 }
 
-/// Fits a text into exactly `width` columns. Pads a short text with spaces, and cuts a long one
-/// with an ellipsis.
+/// Fits `text` into exactly `width` terminal columns. Short text is padded with spaces, and long
+/// text is truncated with an ellipsis.
 pub(super) fn pad(text: &str, width: usize) -> String {
     let own = width_of(text);
     if own <= width {
@@ -68,7 +68,7 @@ pub(super) fn pad(text: &str, width: usize) -> String {
 }
 
 /// Narrows the widest columns until the table fits the terminal, with two spaces between columns.
-/// The first column is never cut, because it contains the name of the row.
+/// The first column is never truncated, because it identifies the row.
 pub(super) fn fit_columns(widths: &mut [usize], terminal: usize) {
     let gaps = 2 * widths.len().saturating_sub(1);
     while widths.iter().sum::<usize>() + gaps > terminal {

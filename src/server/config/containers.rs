@@ -1,8 +1,10 @@
-//! Reads the environment variables that images of Erlang servers and Kubernetes use.
+//! Reads settings from environment variables that are conventional in Kubernetes and in container
+//! images for Erlang servers.
 
 use super::{ConfigError, Source, unquoted};
 
-/// Each variable, and the setting that it gives. Of two variables for one setting, the later wins.
+/// Alternative environment variables for some settings, as pairs of variable name and setting name.
+/// If two variables map to the same setting, the later entry wins.
 const ALIASES: [(&str, &str); 8] = [
     ("NODE_NAME", "node.name"),
     ("NODE_HOST", "node.host"),
@@ -15,10 +17,12 @@ const ALIASES: [(&str, &str); 8] = [
 ];
 
 impl Source {
-    /// Takes settings from variables without `TERN_`. Other programs use these variables, too, so
-    /// they only replace defaults.
+    /// Reads settings from their alias environment variables, such as `NODE_NAME` for `node.name`.
+    /// A generic variable name such as `NODE_NAME` might have been set for another program. These
+    /// variables therefore never override a setting that the user configured explicitly.
     ///
-    /// * `variable`: returns the value of a variable that is not empty.
+    /// * `variable`: looks up an environment variable, and returns `None` if the variable is unset
+    ///   or empty.
     pub(super) fn add_aliases(
         &mut self,
         variable: impl Fn(&str) -> Option<String>,
@@ -35,7 +39,9 @@ impl Source {
             let url = format!("https://{host}:{port}");
             found.push(("KUBERNETES_SERVICE_HOST", "cluster.k8s.apiserver", url));
         }
-        // An image sets the range of ports, and `listen.peers` must be able to replace it.
+        // If the user has set `listen.peers`, ignore the peer port range in `DIST_MIN` and
+        // `DIST_MAX`. Tern's container image always sets a default port range in those two
+        // variables, and this default must not override the user's port.
         let has_ports = !self.is_default("listen.peers");
         found.retain(|(name, to, _)| {
             self.is_default(to) && !(has_ports && name.starts_with("DIST_"))

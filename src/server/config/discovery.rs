@@ -1,4 +1,4 @@
-//! Reads the settings by which a node finds other nodes.
+//! Parses the settings that control how a node discovers other nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -23,42 +23,46 @@ use crate::discovery::mcast::Mcast;
 use crate::discovery::{Discovery, Provider};
 use crate::world::Family;
 
-/// Number of nodes that begin together if `cluster.expect` is not set. A node that is alone then
-/// founds no cluster, whatever discovery answers.
+/// The default value of `cluster.expect`, which is the expected number of nodes in a new cluster.
+/// Two of the three expected nodes must agree to create the cluster, so an isolated node cannot
+/// create a cluster on its own.
 const EXPECT_DEFAULT: usize = 3;
-/// Shortest and longest `cluster.etcd.node_ttl`.
+/// Minimum and maximum value of `cluster.etcd.node_ttl`.
 const NODE_TTL: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(86_400));
 
-/// The ports at which this node expects other nodes.
+/// The ports on which this node expects other nodes to listen.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PeerPorts {
-    /// The port of a configured address that names none.
+    /// The default port for a configured peer address that does not specify a port.
     pub(super) configured: u16,
     /// The first port on which this node tries to listen.
     pub(super) first: u16,
-    /// The setting `port_offset`, which `first` includes.
+    /// The value of the `port_offset` setting. This offset has already been added to the port
+    /// number in `self.first`.
     pub(super) offset: u16,
 }
 
 impl PeerPorts {
-    /// The ports for a host that discovery gives. The other node may have no port offset.
+    /// Returns the two ports to try on a discovered host. The first port is the port on which this
+    /// node listens for peers. The second port is this node's peer port minus `port_offset`, in
+    /// case the discovered node uses no offset.
     fn discovered(self) -> Vec<u16> {
         vec![self.first, self.first.saturating_sub(self.offset)]
     }
 }
 
-/// Returns the parts of a text with commas.
+/// Splits a comma-separated string into its trimmed, non-empty items.
 fn parts(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 
-/// Reads a list that must have at least one part.
+/// Parses a comma-separated list that must contain at least one item.
 fn list<T>(text: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
     let all = parts(text).map(read).collect::<Result<Vec<T>, String>>()?;
     if all.is_empty() { Err("at least one is needed".to_owned()) } else { Ok(all) }
 }
 
-/// Reads the name of a Kubernetes object, or a domain. The result is safe in a URL.
+/// Parses a Kubernetes object name or a domain name. The returned name is safe to use in a URL.
 fn label(text: &str) -> Result<String, String> {
     let name = text.trim_matches('.').to_lowercase();
     match format!("{name}.local").parse::<PeerAddress>() {
@@ -68,17 +72,22 @@ fn label(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reads the address of another node, like `name@host:port`.
+/// Parses the address of another node, like `name@host:port`.
 fn peer(text: &str, port: u16) -> Result<PeerAddress, String> {
     let text = text.rsplit_once('@').map_or(text, |(_, host)| host);
     PeerAddress::parse_with_port(text, port).map_err(|error| error.to_string())
 }
 
-/// Handles a list of seeds with several names at one address, as EMQX has for nodes on one machine.
-/// Such a list lacks the ports of the nodes. It only says where to look, and for how many nodes.
+/// Handles a seed list in which several node names share one address. When several EMQX nodes run
+/// on one machine, their seed list looks like `a@host,b@host`. The list does not give each node's
+/// port, so this function assumes that nodes on the same host use consecutive ports. The assumed
+/// ports might be wrong. The guessed addresses therefore serve only as hints for discovery. The
+/// cluster is founded by the nodes that discovery actually finds, not by a fixed list of seeds. The
+/// cluster is expected to have one node for each address, up to `SEEDS_MAX` nodes.
 ///
-/// * `seeds`: each seed as it was written, with its address.
-/// * Returns the number of nodes and their likely addresses; `None` if each address has one name.
+/// * `seeds`: the configured seeds. Each item holds the original string and the parsed address.
+/// * Returns the number of nodes and their likely addresses. Returns `None` if no two nodes in the
+///   seed list share an address.
 fn crowded<'a>(
     seeds: impl Iterator<Item = (&'a str, PeerAddress)>,
 ) -> Option<(usize, Vec<PeerAddress>)> {
@@ -94,7 +103,8 @@ fn crowded<'a>(
 }
 
 impl Source {
-    /// Reads how a node without data becomes a member of a cluster, and where it looks for others.
+    /// Parses the settings for discovering other nodes, and for founding or joining a cluster when
+    /// the node has no stored data.
     pub(super) fn discovery(
         &self,
         ports: PeerPorts,
@@ -143,7 +153,8 @@ impl Source {
             }
         };
         let expect = self.read("cluster.expect", |text| match text {
-            // etcd lets only one node found the cluster.
+            // etcd lets only one node create the cluster, so no majority is needed and
+            // `cluster.expect` defaults to 1.
             "" => Ok(if kind == "etcd" { 1 } else { EXPECT_DEFAULT }),
             text => number(text).ok().filter(|count| (1..=SEEDS_MAX).contains(count)).ok_or(
                 format!("the number of nodes that begin together is needed, 1 to {SEEDS_MAX}"),
@@ -246,7 +257,7 @@ impl Source {
             "" => Err("outside a pod, discovery by k8s needs this URL".to_owned()),
             text => Origin::parse(text),
         })?;
-        // The pod's own token is never sent without TLS.
+        // Use the pod's service account token only if the connection to the API server uses TLS.
         let file = |setting: &str, name: &str| {
             let of_pod = Some(format!("{ACCOUNT}/{name}"));
             let of_pod = of_pod.filter(|path| server.is_tls && Path::new(path).exists());

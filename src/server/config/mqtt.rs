@@ -1,11 +1,12 @@
-//! Reads the settings of the MQTT broker and of its further listeners.
+//! Parses the settings of the MQTT broker, including its optional TLS and WebSocket listeners.
 
 use node::reading::duration;
 
 use super::{ConfigError, Source};
 use crate::doors::{Door, MqttOptions, Tls, Wrapping};
 
-/// The setting of each further listener, and whether the listener speaks TLS and WebSocket.
+/// The optional MQTT listeners. Each listener is identified by the name of its address setting. The
+/// two flags say whether the listener uses TLS and WebSocket, respectively.
 const DOORS: [(&str, bool, bool); 3] = [
     ("listen.mqtt_tls", true, false),
     ("listen.mqtt_ws", false, true),
@@ -13,8 +14,8 @@ const DOORS: [(&str, bool, bool); 3] = [
 ];
 
 impl Source {
-    /// * `offset`: the number that is added to each port.
-    /// * `tls`: the certificates, as [`Self::tls`] returns them.
+    /// * `offset`: the offset to add to each port number.
+    /// * `tls`: the certificates returned by [`Self::tls`].
     pub(super) fn mqtt_options(
         &self,
         offset: u16,

@@ -1,4 +1,5 @@
-//! Reads the settings of a node as a member of a cluster: its name, its addresses and its cookie.
+//! Parses the settings that a node needs as a cluster member: its name, its addresses and the
+//! cluster cookie.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
@@ -13,27 +14,32 @@ use crate::discovery::Provider;
 use crate::run::ClusterSettings;
 use crate::world::Family;
 
-/// Addresses that no machine has (RFC 5737, RFC 3849). The route to them is the default route.
+/// IP addresses that are reserved for documentation, so no real machine uses them (RFC 5737, RFC
+/// 3849). To find the machine's default route, Tern asks the operating system for a route to one of
+/// these addresses.
 const NOWHERE: (Ipv4Addr, Ipv6Addr) =
     (Ipv4Addr::new(192, 0, 2, 1), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1));
-/// What the log says about `node.proto_dist = inet_tls`.
+/// The warning that is logged if `node.proto_dist = inet_tls` is set.
 const NOISE_NOT_TLS: &str = "node.proto_dist asks for TLS. Links between nodes are always \
     encrypted and authenticated with the cookie (Noise), so they need no certificate, and \
     node.ssl_dist_optfile is not read";
-/// What the log says about a source of addresses without discovery.
+/// This warning is logged if the settings say where to find other nodes but discovery is disabled.
+/// Those settings can specify a seed list, a DNS name or a Kubernetes service.
 const NO_DISCOVERY: &str = "the settings say where other nodes are, but this node does not look \
     for them: cluster.discovery is not set, or MIX_ENV is dev or test";
-/// What the log says about a node with discovery that announces a loopback address.
+/// The warning that is logged if discovery is enabled and the node advertises a loopback address.
 const LOOPBACK: &str = "this node announces a loopback address, at which other machines cannot \
     reach it: correct node.host (NODE_HOST) or the host in node.name";
 
 impl Source {
-    /// * `offset`: the number that is added to each port.
+    /// * `offset`: the offset to add to each port number.
     pub(super) fn cluster(&self, offset: u16) -> Result<ClusterSettings, ConfigError> {
         let family = self.family()?;
         let listen = self.peer_listeners(family, offset)?;
         let first = listen[0].port();
-        // With `listen.peers` alone, an address without a port means port 6369 in every version.
+        // A peer address without a port defaults to port 6369 in every Tern version, even if
+        // `listen.peers` uses another port. However, if `node.dist_listen_min` sets this node's
+        // peer port, other nodes are assumed to use that port too.
         let is_moved = self.has("node.dist_listen_min");
         let configured = if is_moved { first.saturating_sub(offset) } else { PEER_PORT_DEFAULT };
         let (beginning, discovery) =
@@ -100,7 +106,8 @@ impl Source {
         })
     }
 
-    /// Returns the addresses on which the node tries to listen for other nodes; at least one.
+    /// Returns the addresses on which the node tries to listen for other nodes. The list is never
+    /// empty.
     fn peer_listeners(&self, family: Family, offset: u16) -> Result<Vec<SocketAddr>, ConfigError> {
         let mut listen = self.read("listen.peers", |text| port_range(text, offset))?;
         if self.has("node.dist_listen_min") || self.has("node.dist_listen_max") {
@@ -131,10 +138,11 @@ impl Source {
     }
 }
 
-/// Returns the IP address at which other nodes probably reach this machine. The host name of a
-/// container is unknown to other containers, so a node with discovery does not announce it.
+/// Returns the IP address at which other nodes can most likely reach this machine. A node that uses
+/// discovery advertises its IP address, because other containers cannot resolve a container's host
+/// name.
 ///
-/// * `listens`: the IP address on which the node listens for other nodes.
+/// * `listens`: the IP address to which this node's peer listener is bound.
 fn own_ip(provider: &Provider, listens: IpAddr) -> Option<IpAddr> {
     if !listens.is_unspecified() {
         return Some(listens);
@@ -147,7 +155,7 @@ fn own_ip(provider: &Provider, listens: IpAddr) -> Option<IpAddr> {
         Provider::K8s(k8s) => k8s.server.address.host().parse().ok(),
     };
     let far = if listens.is_ipv6() { NOWHERE.1.into() } else { NOWHERE.0.into() };
-    // Connecting a UDP socket only chooses a route, and sends nothing.
+    // Connecting a UDP socket only selects a route; no packet is sent.
     let source_towards = |target: IpAddr| {
         let socket = UdpSocket::bind((listens, 0)).ok()?;
         socket.connect((target, PEER_PORT_DEFAULT)).ok()?;
@@ -158,10 +166,10 @@ fn own_ip(provider: &Provider, listens: IpAddr) -> Option<IpAddr> {
     near.chain([far]).chain(neighbours(&routes)).find_map(source_towards)
 }
 
-/// Returns an address in each IPv4 network to which the machine has a route.
+/// Parses the machine's IPv4 routing table, and returns one address in each destination network.
 ///
-/// * `routes`: the content of `/proc/net/route`. Its second column has the network's address, as a
-///   hexadecimal number in the byte order of the machine.
+/// * `routes`: the content of `/proc/net/route`. The second column of `/proc/net/route` contains
+///   the network address, as a hexadecimal number in native byte order.
 fn neighbours(routes: &str) -> impl Iterator<Item = IpAddr> {
     routes.lines().filter_map(|line| {
         let network = u32::from_str_radix(line.split_whitespace().nth(1)?, 16).ok()?;
@@ -169,7 +177,7 @@ fn neighbours(routes: &str) -> impl Iterator<Item = IpAddr> {
     })
 }
 
-/// Returns the host name of this computer, as the kernel knows it.
+/// Returns this machine's host name, as reported by the kernel.
 fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     match name.trim() {
@@ -178,7 +186,7 @@ fn host_name() -> String {
     }
 }
 
-/// Reads an address with one port, or with a range of ports like `0.0.0.0:6369-7369`. Port 0 lets
+/// Parses an address with a single port or with a port range, like `0.0.0.0:6369-7369`. Port 0 lets
 /// the operating system choose the port.
 fn port_range(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
     let Some((head, last)) = text.rsplit_once('-').filter(|(head, _)| head.contains(':')) else {
@@ -192,7 +200,8 @@ fn port_range(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
     ports(first.ip(), first.port(), last, offset)
 }
 
-/// Returns the addresses from port `first` to port `last`, each moved by `offset`.
+/// Returns one socket address for each port in `first..=last`, with `offset` added to the port
+/// number.
 fn ports(ip: IpAddr, first: u16, last: u16, offset: u16) -> Result<Vec<SocketAddr>, String> {
     if last < first || first == 0 {
         return Err(format!("{first} to {last} is no range of ports"));

@@ -25,7 +25,8 @@ fn defaults_need_a_region_and_nothing_else() {
     assert_eq!(config.serve.reserve_bytes, 64 << 20);
 }
 
-/// Checks that the demo and the simulator use the default times of the production settings.
+/// Checks that the demo and the simulator use the same default delays and session expiry as
+/// `tern serve`.
 #[test]
 fn demo_and_simulator_run_with_the_times_of_the_product() {
     let serve = source("region = \"EU868\"").unwrap().finish().unwrap().serve;

@@ -1,5 +1,5 @@
-//! Reads the settings of TLS, which HTTPS and MQTT share, and the addresses of listeners that are
-//! off by default.
+//! Reads the TLS settings that HTTPS and MQTT share. Also reads the addresses of the optional
+//! listeners.
 
 use std::net::SocketAddr;
 

@@ -1,6 +1,6 @@
-//! Counts the frames and events of the demonstration. The most important count is that of lost
-//! uplinks. An uplink is lost if a gateway got an acknowledgement for it but the subscriber got no
-//! event.
+//! Counts the frames and events during `tern demo`. The most important figure is the number of lost
+//! uplinks. An uplink is considered lost if a node acknowledged it to a gateway but the MQTT
+//! subscriber received no event for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,21 +8,22 @@ use bytes::Bytes;
 use clock::{Duration, Instant};
 use serde_json::{Value, json};
 
-/// Time after which an uplink without an event counts as lost. The event of a lost uplink can still
-/// arrive later.
+/// How long the demo waits for an uplink's MQTT event before it counts the uplink as lost. If an
+/// uplink's MQTT event arrives after this timeout, the demo removes the uplink from the count of
+/// lost uplinks.
 const ON_ITS_WAY: Duration = Duration::from_secs(15);
 
-/// Identifies an uplink by the DevEUI of its device and its frame counter.
+/// Identifies an uplink by DevEUI and frame counter.
 type Uplink = (String, u32);
 
-/// All counts of the demonstration, from which the final summary is made.
+/// The demo's counters, which are used for the final summary.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     /// DevEUIs of the devices for which a `join` event has arrived.
     pub(super) joined: BTreeSet<String>,
-    /// Number of uplinks that the devices have sent, without repetitions.
+    /// Number of uplinks that the devices have sent, excluding retransmissions.
     pub(super) sent: u32,
-    /// Number of confirmed uplinks whose acknowledgement the device has received.
+    /// Number of confirmed uplinks for which the device has received an acknowledgement.
     pub(super) answered: u32,
     /// Number of downlinks that the application has queued.
     pub(super) queued: u32,
@@ -36,47 +37,51 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    /// Records that a device sends an uplink.
+    /// Records that a device has transmitted an uplink.
     pub(super) fn transmitted(&mut self, frame: Bytes, dev_eui: String, fcnt: u32, again: bool) {
         self.sent += u32::from(!again);
         self.on_air.insert(frame, (dev_eui, fcnt));
     }
 
-    /// Records that a node has acknowledged an uplink to a gateway.
+    /// Records that a node has acknowledged the gateway's PUSH_DATA for an uplink. The demo now
+    /// considers the uplink accepted.
     pub(super) fn accepted(&mut self, now: Instant, frame: &Bytes) {
         if let Some(uplink) = self.on_air.get(frame) {
             self.accepted.entry(uplink.clone()).or_insert(now);
         }
     }
 
-    /// Records that the subscriber has received the event of an uplink.
+    /// Records that the MQTT subscriber has received the event for an uplink.
     ///
     /// * Returns whether this is the first event for the uplink.
     pub(super) fn delivered(&mut self, dev_eui: &str, fcnt: u32, id: &str) -> bool {
         self.delivered.insert((dev_eui.to_owned(), fcnt), id.to_owned()).is_none()
     }
 
-    /// Returns the acceptance times of all uplinks whose MQTT event is still missing.
+    /// Iterates over the accepted uplinks that have not produced an MQTT event yet. For each
+    /// uplink, the iterator yields the time at which a node accepted it.
     fn open(&self) -> impl Iterator<Item = &Instant> {
         let open = self.accepted.iter().filter(|(uplink, _)| !self.delivered.contains_key(*uplink));
         open.map(|(_, at)| at)
     }
 
-    /// Reports whether all expected messages have arrived: an event for each accepted uplink, and
-    /// each queued downlink at its device.
+    /// Reports whether every accepted uplink has produced an event, and every queued downlink has
+    /// reached its device.
     pub(super) fn is_complete(&self) -> bool {
         self.open().next().is_none() && self.heard >= self.queued
     }
 
-    /// Returns the number of lost uplinks: accepted by a node, but still without an event.
+    /// Returns the number of lost uplinks, meaning uplinks that a node accepted but whose MQTT
+    /// event has not arrived.
     ///
-    /// * `now`: the current time; `None` if no more events can arrive. If `now` is a time, recently
-    ///   accepted uplinks do not count as lost yet.
+    /// * `now`: the current time. After the demo has ended, `now` is `None`, and every undelivered
+    ///   uplink is counted as lost. While the demo is running, an undelivered uplink only counts as
+    ///   lost after a grace period (`ON_ITS_WAY`).
     pub(super) fn lost(&self, now: Option<Instant>) -> usize {
         self.open().filter(|at| now.is_none_or(|now| now.since(**at) > ON_ITS_WAY)).count()
     }
 
-    /// Returns the counts as one line for people.
+    /// Formats the counters as one human-readable line.
     pub(super) fn line(&self, now: Option<Instant>) -> String {
         let lost = self.lost(now);
         let open = self.open().count() - lost;
@@ -88,7 +93,7 @@ impl Ledger {
         )
     }
 
-    /// Returns the counts as JSON for programs.
+    /// Returns the counters as JSON.
     pub(super) fn json(&self, now: Option<Instant>) -> Value {
         let lost = self.lost(now);
         let accepted = self.accepted.len();

@@ -1,4 +1,4 @@
-//! Prints each event as one aligned line for people, or as JSON for programs.
+//! Prints each event of the demo as one aligned, human-readable line, or as JSON.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -10,32 +10,34 @@ use serde_json::{Value, json};
 use super::DemoError;
 use super::link::Message;
 
-/// Whether printed lines have colours.
+/// Whether the output is coloured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Style {
     /// Plain text without escape sequences.
     Plain,
-    /// Lines with escape sequences that set colours on a terminal.
+    /// Text with ANSI colour escape sequences.
     Coloured,
 }
 
-/// The two sides of a cluster whose links are cut.
+/// The two sides of a network partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
-    /// The majority of the nodes.
+    /// The part of the split cluster that contains the majority of the nodes.
     Left,
-    /// The node that is cut off.
+    /// The isolated node.
     Right,
 }
 
-/// Column in which the texts of the right side begin, counted after the time. Texts of the left
-/// side can be longer, because a line has a text of one side alone.
+/// Indentation of the right-hand column, which shows the isolated node's messages. Measured in
+/// characters from the start of the left-hand column. A long message in the left-hand column can
+/// overflow into the right-hand column, because each line holds only one message.
 const RIGHT: usize = 30;
-/// Longest text of a side, in characters. With the time and the name of the node, a line then has
-/// 100 characters.
+/// Maximum width of the text that `tern demo --split` prints on one line, in characters. The width
+/// includes the indentation. With the timestamp and the node name added, a line is then at most 100
+/// characters long.
 const TEXT_MAX: usize = 82;
 
-/// The output format of the demonstration: text or JSON.
+/// The output format of the demo: text or JSON.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Voice {
     style: Style,
@@ -65,12 +67,13 @@ impl Voice {
         }
     }
 
-    /// Prints the titles of the two sides.
+    /// Prints the column headings for the two sides of the network partition.
     pub(super) fn heads(self, left: &str, right: &str) -> Result<(), DemoError> {
         self.text(&format!("{:14}{left:RIGHT$}{right}", ""))
     }
 
-    /// Prints what a node says. Each side has its own column and colour.
+    /// Prints a message from a node. Each side of the network partition has its own column and
+    /// colour.
     pub(super) fn side(
         self,
         time: &str,
@@ -95,7 +98,7 @@ impl Voice {
         say(&format!("{time}  {:space$}{on}{node}  {what}{off}", ""))
     }
 
-    /// Prints a line about the course of the demonstration, for example that a node was killed.
+    /// Prints a note about the demo's progress, for example that a node was killed.
     pub(super) fn note(self, text: &str, json: &Value) -> Result<(), DemoError> {
         let (on, off) = match self.style {
             Style::Plain => ("", ""),
@@ -104,7 +107,7 @@ impl Voice {
         if self.json { say(&json.to_string()) } else { say(&format!("{on}{text}{off}")) }
     }
 
-    /// Prints a line for people. If the output is JSON, the line is left out.
+    /// Prints a line of human-readable text. Prints nothing in JSON mode.
     pub(super) fn text(self, text: &str) -> Result<(), DemoError> {
         if self.json { Ok(()) } else { say(text) }
     }
@@ -115,31 +118,32 @@ impl Voice {
     }
 }
 
-/// Writes a line to standard output. If the reader has closed the pipe, the demonstration ends.
+/// Writes a line to standard output. If the reader has closed the pipe, returns an error that ends
+/// the demo.
 fn say(text: &str) -> Result<(), DemoError> {
     let mut out = io::stdout().lock();
     let written = writeln!(out, "{text}").and_then(|()| out.flush());
     written.map_err(|source| DemoError::Io { what: "standard output", source })
 }
 
-/// The kind and the content of an event that the subscriber received over MQTT.
+/// An event that the demo's MQTT subscriber has received: its type and its JSON body.
 #[derive(Clone, Debug)]
 pub(super) struct Event {
-    /// The kind of the event: `up`, `join`, and so on.
+    /// The event type: `up`, `join`, and so on.
     pub(super) kind: String,
-    /// The JSON object of the event.
+    /// The event's JSON body.
     pub(super) body: Value,
 }
 
 impl Event {
-    /// Reads an event from an MQTT message; `None` if the message is no event.
+    /// Parses an MQTT message as an event. Returns `None` if the message is not an event.
     pub(super) fn read(message: &Message) -> Option<Self> {
         let (_, kind) = message.topic.rsplit_once("/event/")?;
         let body = serde_json::from_slice(&message.payload).ok()?;
         Some(Self { kind: kind.to_owned(), body })
     }
 
-    /// Returns a text field of the event, or an empty text if the field is missing.
+    /// Returns a string field of the event, or an empty string if the field is missing.
     pub(super) fn text(&self, pointer: &str) -> &str {
         self.body.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
     }
@@ -157,8 +161,8 @@ impl Event {
         self.body.pointer(pointer).and_then(Value::as_bool).unwrap_or_default()
     }
 
-    /// Returns the event as a line with the time of day, the kind, the device, and the details of
-    /// this kind.
+    /// Formats the event as one line: time of day, event type, device name and type-specific
+    /// details.
     fn line(&self, style: Style) -> String {
         let time = self.text("/time").get(11..).unwrap_or_default().trim_end_matches('Z');
         let device = self.text("/deviceInfo/deviceName");
@@ -199,8 +203,8 @@ impl Event {
     }
 }
 
-/// Formats one line of output. `kind` is the kind of the event, or `heard` for a frame that a
-/// device has received.
+/// Formats one line of output. The `kind` argument is the line's label, usually an event type such
+/// as `up`. The label `heard` means that a simulated device has received a downlink.
 fn row(time: &str, kind: &str, device: &str, what: &str, style: Style) -> String {
     let (on, off) = match (style, kind) {
         (Style::Plain, _) => ("", ""),
@@ -213,13 +217,13 @@ fn row(time: &str, kind: &str, device: &str, what: &str, style: Style) -> String
     format!("{time:<12.12}  {on}{kind:<6}{off}  {device:<16}  {}", what.trim_end())
 }
 
-/// Returns the time of day as text, with milliseconds.
+/// Formats the time of day, with millisecond precision.
 pub(super) fn time_of_day(wall: WallTime) -> String {
     let wall = wall.to_string();
     format!("{:<12.12}", wall.get(11..).unwrap_or_default().trim_end_matches('Z'))
 }
 
-/// Returns printable bytes as text, and all other bytes in hexadecimal.
+/// Formats `data` as a quoted string if all of it is printable text, and in hexadecimal otherwise.
 pub(super) fn readable(data: &[u8]) -> String {
     match std::str::from_utf8(data) {
         Ok(text) if !text.is_empty() && !text.contains(char::is_control) => format!("\"{text}\""),
@@ -251,7 +255,7 @@ mod tests {
              confirmed  SF7   2 gateways  -71 dBm"
         );
         assert!(up.line(Style::Coloured).contains("\x1b[36mup    \x1b[0m"));
-        // A field that is missing in the JSON object has its default value.
+        // A field that is missing from the JSON object is read as its default value.
         let ack = event("ack", r#"{"time":"2026-11-20T18:00:01Z","deviceInfo":{}}"#);
         assert!(ack.line(Style::Plain).ends_with("#0    downlink NOT acknowledged"));
         let log = event("log", r#"{"code":"UPLINK_MIC","description":"MIC wrong"}"#);

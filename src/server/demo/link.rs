@@ -1,8 +1,10 @@
-//! An MQTT client on a real TCP connection, which runs the [`Client`] of crate `mqtt` on tokio.
+//! An MQTT client that uses a real TCP connection. It drives the `mqtt` crate's [`Client`] on
+//! tokio.
 //!
-//! One task owns the socket and the client. The task delivers received messages through one
-//! channel, and reads publications from another channel. The task ends when the connection ends, or
-//! when the other ends of both channels are dropped.
+//! A single tokio task owns the socket and the client. The task communicates with the caller
+//! through two tokio channels: one for received messages, and one for messages to publish. The task
+//! exits when the connection closes, or when the `Link` that holds the other ends of the channels
+//! is dropped.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,7 +18,7 @@ use tokio::sync::mpsc;
 
 use crate::world::RealWorld;
 
-/// Maximum number of received messages, and of publications, that can wait.
+/// Capacity of each of the two channels that buffer incoming and outgoing MQTT messages.
 const QUEUE_MAX: usize = 1_024;
 /// Maximum number of bytes per read from the connection.
 const READ_MAX: usize = 16 * 1024;
@@ -40,7 +42,7 @@ pub struct Link {
 impl Link {
     /// Connects, subscribes with QoS 1, and waits until the broker has confirmed the subscriptions.
     ///
-    /// * Errors: the connection fails, or the broker refuses it
+    /// * Errors: the connection fails, or the broker rejects the client
     ///   ([`io::ErrorKind::PermissionDenied`]).
     pub async fn open(
         broker: SocketAddr,
@@ -59,14 +61,15 @@ impl Link {
         Ok(Self { publications, messages })
     }
 
-    /// Waits for the next message; `None` if the connection has ended.
+    /// Waits for the next message. Returns `None` if the connection has closed.
     pub async fn message(&mut self) -> Option<Message> {
         self.messages.recv().await
     }
 
     /// Publishes a message with QoS 1.
     ///
-    /// * Errors: the topic is not valid, too many publications wait, or the connection has ended.
+    /// * Errors: the topic is invalid, the queue of outgoing messages is full, or the connection
+    ///   has closed.
     pub fn publish(&self, topic: &str, payload: Vec<u8>) -> io::Result<()> {
         let topic = TopicName::parse(topic).map_err(io::Error::other)?;
         self.publications.try_send(Publish::new(topic, payload)).map_err(io::Error::other)
@@ -127,8 +130,9 @@ impl Task {
                 publish = to_publish.recv() => {
                     let Some(publish) = publish else { return self.leave().await };
                     let now = self.world.now().instant;
-                    // An error only means that the client has dropped an older message, because the
-                    // broker is very slow.
+                    // An error from `publish` can be ignored, because the new message is queued
+                    // even then. An error means that the send queue was full and an older message
+                    // was dropped to make room.
                     let _ = self.client.publish(now, publish, Qos::AtLeastOnce);
                 }
                 () = clock.sleep_until(due) => self.client.handle_timeout(clock.now().instant),
@@ -138,8 +142,8 @@ impl Task {
 
     async fn hand_over(&mut self, publish: Publish) {
         let topic = publish.topic.as_str().to_owned();
-        // Sending fails if nothing receives the messages any more. The task ends when the channel
-        // for publications closes.
+        // Sending fails only if the `Link` has been dropped. Ignore the error, because dropping the
+        // `Link` also makes this task exit.
         let _ = self.deliver.send(Message { topic, payload: publish.payload }).await;
     }
 
@@ -150,8 +154,8 @@ impl Task {
         Ok(())
     }
 
-    /// This function is cancel-safe, because it passes received bytes to the client without a
-    /// further wait.
+    /// This function is cancel-safe, because there is no await point between reading the bytes and
+    /// passing them to the client.
     async fn read(&mut self) -> io::Result<()> {
         let mut buffer = [0; READ_MAX];
         let length = self.stream.read(&mut buffer).await?;

@@ -1,10 +1,11 @@
-//! Runs the command `tern demo`. The command starts nodes on the loopback interface, and simulated
-//! gateways and devices that use real sockets. If there are several nodes, the command kills one of
-//! them and starts it again. With `--split`, it cuts one of three nodes off instead. The command
-//! `tern demo cases` runs a file of test cases for servers, each on a new node.
+//! Runs the command `tern demo`. The demo starts nodes on the loopback interface, along with
+//! simulated gateways and devices that use real sockets. If there are several nodes, the demo kills
+//! one node and restarts it. With `--split`, the demo instead isolates one of three nodes with a
+//! network partition. The command `tern demo cases` runs the LoRaWAN server test cases in a file,
+//! and starts a new node for each test case.
 //!
-//! The demonstration uses its nodes as any client does: through the API, datagrams and MQTT. At the
-//! end, the demonstration deletes all files that it has created.
+//! The demo talks to its nodes like any other client: through the API, UDP datagrams and MQTT. On
+//! exit, the demo deletes all files that it has created.
 
 pub mod cases;
 mod ledger;
@@ -29,7 +30,7 @@ use crate::run::ServeError;
 #[derive(Clone, Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct DemoArgs {
-    /// How long the demonstration runs, like 30s or 5m; by default until Ctrl-C.
+    /// How long the demo runs, like 30s or 5m; by default it runs until Ctrl-C.
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     pub duration: Option<Duration>,
     /// Region of the devices, EU868 or US915.
@@ -39,15 +40,15 @@ pub struct DemoArgs {
     #[arg(long, value_name = "N", default_value_t = 6,
           value_parser = clap::value_parser!(u8).range(1..=100))]
     pub devices: u8,
-    /// Number of nodes in the cluster; if there are several, one is killed and started again.
+    /// Number of nodes in the cluster; if there are several, one node is killed and restarted.
     #[arg(long, value_name = "N", default_value_t = 1,
           value_parser = clap::value_parser!(u8).range(1..=5))]
     pub nodes: u8,
-    /// Cut one of three nodes off from the others for 20 seconds, and count what becomes of the
-    /// readings on both sides.
+    /// Isolate one of three nodes from the others for 20 seconds, and report what happens to the
+    /// sensor readings on each side of the partition.
     #[arg(long, conflicts_with_all = ["nodes", "duration", "devices"])]
     pub split: bool,
-    /// The subcommand; `None` runs the demonstration itself.
+    /// The subcommand; `None` runs the normal demo.
     #[command(subcommand)]
     pub command: Option<DemoCommand>,
 }
@@ -55,31 +56,32 @@ pub struct DemoArgs {
 /// The subcommands of `tern demo`.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum DemoCommand {
-    /// Run a file of server cases against fresh nodes: provision, inject a frame, compare.
+    /// Test the server against the LoRaWAN test cases in a file. Each case sends a frame to a fresh
+    /// node and checks the result.
     Cases {
-        /// File of cases, in the format of tests/data/cases.
+        /// File of test cases, in the format used in tests/data/cases.
         file: PathBuf,
     },
 }
 
-/// The reason why a demonstration ends early.
+/// The reason why the demo failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DemoError {
-    /// The node does not start.
+    /// The node failed to start.
     #[error(transparent)]
     Serve(#[from] ServeError),
-    /// The node has ended.
+    /// The node has exited.
     #[error("the node ended: {0}")]
     Node(String),
-    /// The node refused an API call.
+    /// The node rejected an API call.
     #[error("{what}: {source}")]
     Refused {
-        /// A short description of the refused call, for the error message.
+        /// A short description of the rejected call, for the error message.
         what: String,
-        /// The node's error.
+        /// The error that the node returned.
         source: ApiError,
     },
-    /// The node answered an API call in an unexpected way.
+    /// The node returned an unexpected response to an API call.
     #[error("{what}: unexpected answer {outcome:?}")]
     Unexpected {
         /// A short description of the call, for the error message.
@@ -92,16 +94,16 @@ pub enum DemoError {
     Io {
         /// A short name for the socket, file or process, for the error message.
         what: &'static str,
-        /// The error of the operating system.
+        /// The underlying operating system error.
         source: io::Error,
     },
-    /// There is no region with this name.
+    /// The requested LoRaWAN region is unknown.
     #[error(transparent)]
     Region(#[from] lorawan::UnknownRegion),
-    /// The demonstration has finished, but with a wrong result.
+    /// The demo ran to completion, but the result was wrong.
     #[error("{0}")]
     Failed(String),
-    /// The file of cases cannot be used.
+    /// The test case file cannot be loaded.
     #[error(transparent)]
     Cases(#[from] cases::CaseFileError),
 }
@@ -112,11 +114,11 @@ impl DemoError {
     }
 }
 
-/// Runs the demonstration until its time is over or the user presses Ctrl-C.
+/// Runs the demo until the requested duration has elapsed or the user presses Ctrl-C.
 ///
-/// * `json`: whether to print each line as a JSON object for programs.
-/// * Errors: [`DemoError`]. When this function returns, all files of the demonstration are deleted
-///   and all its processes have ended.
+/// * `json`: whether to print each line as a JSON object.
+/// * Errors: [`DemoError`]. By the time this function returns, the demo's files have been deleted
+///   and its child processes have exited.
 pub async fn run(args: DemoArgs, json: bool) -> Result<(), DemoError> {
     match args.command {
         Some(DemoCommand::Cases { file }) => cases::run_file(&file).await,
@@ -125,7 +127,7 @@ pub async fn run(args: DemoArgs, json: bool) -> Result<(), DemoError> {
     }
 }
 
-/// Reads a duration in the form that the configuration uses, or a number of seconds.
+/// Parses a duration with a unit, such as `30s` or `5m`, or a plain number of seconds.
 fn duration(text: &str) -> Result<Duration, String> {
     match text.parse::<u32>() {
         Ok(seconds) => Ok(Duration::from_secs(seconds.into())),

@@ -1,5 +1,5 @@
-//! A node inside this process, for `tern demo cases`. The node uses free ports of the loopback
-//! interface, and a folder that is removed when the node stops.
+//! An in-process node for `tern demo cases`. The node listens on free loopback ports, and its data
+//! folder is removed when the node stops.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -19,13 +19,13 @@ use crate::world::{Family, RealWorld};
 
 /// Name of the tenant that every new cluster has.
 const TENANT: &str = "tern";
-/// Disk space that the node reserves for use on a full disk, in bytes. A demonstration needs only a
-/// small reserve of disk space.
+/// Number of bytes of disk space that the node holds back in case the disk fills up. The node only
+/// runs for one test, so it needs very little reserved disk space.
 const RESERVE_BYTES: u64 = 1024 * 1024;
 /// Maximum number of connections to the MQTT broker.
 const CONNECTIONS_MAX: usize = 64;
 
-/// A folder inside the system's temporary folder, which is removed when this value is dropped.
+/// A temporary folder that is deleted when this value is dropped.
 #[derive(Debug)]
 pub(super) struct Folder(PathBuf);
 
@@ -46,20 +46,21 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // Ignore an error, because the folder might not exist.
+        // Ignore errors, because the folder might not exist.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-/// The settings of a node that tests might want to change. All other settings have the defaults of
+/// The node settings that a test can customise. All other settings use the defaults of
 /// `tern serve`.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeSettings<'a> {
-    /// Name of the region of new device profiles.
+    /// Name of the default region for new device profiles.
     pub region: &'a str,
-    /// Time for which the node collects copies of an uplink.
+    /// The deduplication window: how long the node collects copies of an uplink.
     pub dedup: Duration,
-    /// Time that an application has to answer an uplink after the deduplication window.
+    /// How long the node waits after deduplication, so that an application can queue a downlink in
+    /// reply.
     pub downlink_wait: Duration,
     /// NetID of the network.
     pub net_id: NetId,
@@ -77,16 +78,16 @@ impl<'a> NodeSettings<'a> {
     }
 }
 
-/// A running node with its data folder.
+/// A running node and its data folder.
 pub struct DemoNode {
     handle: Handle<RealWorld>,
     folder: Folder,
 }
 
 impl DemoNode {
-    /// Starts a node in a new folder, on free ports.
+    /// Starts a node with a new data folder, listening on free ports.
     ///
-    /// * Errors: the same as those of `tern serve`.
+    /// * Errors: the node fails to start, for any of the reasons that apply to `tern serve`.
     pub async fn start(settings: NodeSettings<'_>) -> Result<Self, DemoError> {
         let folder = Folder::new();
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -129,7 +130,7 @@ impl DemoNode {
         &self.folder.0
     }
 
-    /// Returns the UDP address to which gateways send.
+    /// Returns the node's UDP address for gateway traffic.
     pub fn udp(&self) -> SocketAddr {
         self.handle.addresses().gateways[0]
     }
@@ -141,7 +142,7 @@ impl DemoNode {
 
     /// Calls an API operation as the local administrator.
     ///
-    /// * Errors: the node refuses the operation; the text of the error contains `what`.
+    /// * Errors: the node rejects the operation. The error message includes the `what` argument.
     pub async fn call(&self, what: &str, operation: Operation) -> Result<Outcome, DemoError> {
         let outcome = self.handle.call(Credentials::Local, operation).await;
         outcome.map_err(|source| DemoError::Refused { what: what.to_owned(), source })
@@ -167,7 +168,7 @@ impl DemoNode {
         self.create("application", Operation::CreateApplication(one)).await
     }
 
-    /// Creates a device profile of the tenant.
+    /// Creates a device profile in the default tenant.
     ///
     /// * Returns the id of the device profile.
     pub async fn profile(&self, mut one: DeviceProfile) -> Result<String, DemoError> {

@@ -1,9 +1,9 @@
-//! The nodes of the demonstration. Each node is a `tern serve` process on the loopback interface,
-//! so that the demonstration can really kill one. The nodes use free ports, and a folder that is
-//! removed at the end.
+//! Starts and manages the nodes of `tern demo`. Each node is a separate `tern serve` process on the
+//! loopback interface, so that the demo can kill a node for real. The nodes listen on free ports.
+//! The nodes store their data in a temporary folder that is removed when the demo exits.
 //!
-//! Each node process stops when its standard input ends. The input ends when the demonstration ends
-//! or is killed, so the nodes never outlive it.
+//! Each node process shuts down when its standard input is closed. Each node's standard input is a
+//! pipe that closes when the demo process exits or is killed, so no node outlives the demo.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -20,24 +20,24 @@ use super::node::Folder;
 use crate::cli::client::{Client, Place, SOCKET};
 use crate::world::draw;
 
-/// Time limit for the nodes to form a cluster.
+/// How long to wait for the nodes to form a cluster.
 const READY_WITHIN: Duration = Duration::from_secs(30);
-/// Time between two checks whether the nodes are ready.
+/// Interval at which the nodes are polled for readiness.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// Number of lines that an error message shows from the end of a node's log.
+/// Number of lines from the end of a node's log file to include in an error message.
 const LOG_LINES: usize = 5;
-/// Port numbers that the nodes can use. Ports from 32,768 on are left out, because Linux uses them
-/// for outgoing connections.
+/// Port numbers that the nodes can use. Ports from 32,768 upwards are excluded, because Linux uses
+/// them as ephemeral ports for outgoing connections.
 const PORTS: Range<u16> = 28_500..32_700;
-/// Number of port sets that are tried, because other programs can use some of the ports.
+/// Maximum number of attempts to find a block of ports that no other program is using.
 const TRIES: usize = 50;
 
-/// One node of the demonstration, with its process while it runs.
+/// One node of the demo, including its child process if the node is running.
 #[derive(Debug)]
 pub(super) struct Node {
     /// Short name of the node, like `n1`.
     pub(super) short: String,
-    /// UDP address to which gateways send.
+    /// The node's UDP address for gateway traffic.
     pub(super) udp: SocketAddr,
     /// TCP address to which MQTT clients connect.
     pub(super) mqtt: SocketAddr,
@@ -45,22 +45,22 @@ pub(super) struct Node {
     child: Option<Child>,
 }
 
-/// All nodes of the demonstration, with the folder that contains their data.
+/// All nodes of the demo, and the folder that contains their data.
 #[derive(Debug)]
 pub(super) struct Nodes {
-    /// The nodes, in the order of their numbers.
+    /// The nodes in order: `n1`, `n2`, and so on.
     pub(super) all: Vec<Node>,
     _reserved: UdpSocket,
-    // Rust drops fields in order, so the folder must be the last field. The processes of the nodes
-    // must end before their folder is deleted.
+    // Keep `_folder` as the last field: Rust drops fields in declaration order, so the folder is
+    // deleted after the processes are killed.
     _folder: Folder,
 }
 
 impl Nodes {
     /// Starts `count` nodes, and waits until they form one cluster.
     ///
-    /// * Errors: there are no free ports, the folder cannot be created, or a node ends or is not
-    ///   ready in time.
+    /// * Errors: there are no free ports, the data folder cannot be created, a node exits, or a
+    ///   node is not ready in time.
     pub(super) async fn start(count: u8, region: &str) -> Result<Self, DemoError> {
         let folder = Folder::new();
         let cookie = cluster::cookie::cookie_from_random(draw());
@@ -84,15 +84,15 @@ impl Nodes {
 
     /// Waits until all nodes are ready.
     ///
-    /// * Errors: a node has ended, or is not ready in time.
+    /// * Errors: a node has exited, or is not ready in time.
     async fn ready(&mut self) -> Result<(), DemoError> {
         let since = Instant::now();
         while let Some(waiting) = self.all.iter().find(|node| !node.is_ready()) {
             if let Some(error) = waiting.is_late(since) {
                 return Err(error);
             }
-            // Check all nodes. Check every node, because the waiting node may depend on another one
-            // that has ended.
+            // Check whether any node has exited, because the node that is not ready might be
+            // waiting for a peer that has crashed.
             if let Some(error) = self.ended() {
                 return Err(error);
             }
@@ -106,14 +106,14 @@ impl Nodes {
         self.all.iter().find(|node| node.child.is_some())
     }
 
-    /// Returns an error if the process of a node has ended by itself.
+    /// Returns an error if any node's process has exited unexpectedly.
     pub(super) fn ended(&mut self) -> Option<DemoError> {
         self.all.iter_mut().find_map(Node::ended)
     }
 }
 
 impl Node {
-    /// Starts the process of the node on the node's own data folder.
+    /// Starts the node's process, using the node's own data folder.
     ///
     /// * Errors: the process cannot be started.
     pub(super) fn spawn(&mut self) -> Result<(), DemoError> {
@@ -129,7 +129,7 @@ impl Node {
                 command.env_remove(name);
             }
         }
-        // A separate process group protects the node from Ctrl-C on the terminal.
+        // Use a separate process group, so that Ctrl-C in the terminal does not reach the node.
         command
             .args(["serve", "--until-stdin-ends", "--config"])
             .arg(self.folder.join("tern.toml"))
@@ -144,24 +144,24 @@ impl Node {
         self.get("/health/ready").is_some()
     }
 
-    /// Returns an error if the node is not ready in time.
+    /// Returns a "not ready" error if the node's startup timeout has expired.
     fn is_late(&self, since: Instant) -> Option<DemoError> {
         let late = since.elapsed() > READY_WITHIN;
         late.then(|| DemoError::Node(format!("{} is not ready: {}", self.short, self.told())))
     }
 
-    /// Returns an error if the node's process has ended by itself.
+    /// Returns an error if the node's process has exited unexpectedly.
     fn ended(&mut self) -> Option<DemoError> {
         let status = self.child.as_mut()?.try_wait().ok().flatten()?;
         self.child = None;
         Some(DemoError::Node(format!("{} ({status}): {}", self.short, self.told())))
     }
 
-    /// Kills the process with SIGKILL, so that it can neither write its data nor notify other
-    /// nodes.
+    /// Kills the node's process with SIGKILL, so that the node cannot flush its data or notify
+    /// other nodes.
     pub(super) fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // Ignore an error, because it only means that the process has already ended.
+            // Ignore errors, which only mean that the process has already exited.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -172,14 +172,14 @@ impl Node {
         self.child.as_ref().map(Child::id)
     }
 
-    /// Sends a GET request as the local administrator; `None` if the node refuses or does not
-    /// answer.
+    /// Sends a GET request as the local administrator. Returns `None` if the node rejects the
+    /// request or does not respond.
     pub(super) fn get(&self, path: &str) -> Option<Value> {
         self.child.as_ref()?;
         self.admin().get(path)
     }
 
-    /// Returns the local administrator of the node.
+    /// Returns a client that calls the node's API as the local administrator.
     pub(super) fn admin(&self) -> Admin {
         Admin(self.data())
     }
@@ -193,7 +193,7 @@ impl Node {
         self.folder.join("log")
     }
 
-    /// Returns the last lines of the node's log.
+    /// Returns the last lines of the node's log file.
     fn told(&self) -> String {
         let log = std::fs::read_to_string(self.log()).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
@@ -201,25 +201,26 @@ impl Node {
     }
 }
 
-/// Calls a node as its local administrator, through the socket in this data folder.
+/// A client that calls a node's API as the local administrator, through the Unix socket in the
+/// given data folder.
 pub(super) struct Admin(pub(super) PathBuf);
 
 impl Admin {
-    /// Sends a GET request; `None` if the node refuses or does not answer.
+    /// Sends a GET request. Returns `None` if the node rejects the request or does not respond.
     pub(super) fn get(&self, path: &str) -> Option<Value> {
         self.client(|client| client.get(path)).ok()
     }
 
     /// Sends a POST request.
     ///
-    /// * Errors: the error message of the node.
+    /// * Errors: if the request fails, returns an error that includes the node's error message.
     pub(super) fn post(&self, path: &str, body: &Value) -> Result<Value, DemoError> {
         let text = |why: String| DemoError::Failed(format!("POST {path}: {why}"));
         self.client(|client| client.post(path, body)).map_err(text)
     }
 
-    /// Calls the node with the HTTP client of the command line. The HTTP client brings its own
-    /// tokio runtime, so call it inside `block_in_place`.
+    /// Calls the node's API using the CLI's HTTP client. The HTTP client has its own tokio runtime,
+    /// so the call must run inside `block_in_place`.
     fn client<T, E: ToString>(
         &self,
         ask: impl FnOnce(&Client) -> Result<T, E>,
@@ -241,7 +242,7 @@ impl Drop for Node {
 /// The addresses at which one node listens.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ports {
-    /// UDP address to which gateways send.
+    /// The node's UDP address for gateway traffic.
     pub(super) udp: SocketAddr,
     /// TCP address to which MQTT clients connect.
     pub(super) mqtt: SocketAddr,
@@ -251,13 +252,16 @@ pub(super) struct Ports {
 }
 
 impl Ports {
-    /// Finds free ports for `nodes` nodes. A killed node needs the same ports again after its
-    /// restart. The ports are outside the range that Linux uses for outgoing connections, so that
-    /// they stay free.
+    /// Finds free ports for the given number of nodes. A killed node needs the same ports again
+    /// when it restarts. The ports are outside Linux's ephemeral port range, so outgoing
+    /// connections cannot occupy them while a node is down.
     ///
-    /// * `nodes`: 1 to [`Self::NODES_MAX`].
-    /// * Returns a socket beside the ports. While it is open, no other demonstration uses them.
-    /// * Errors: each set of ports contained a port that was in use.
+    /// * `nodes`: the number of nodes, from 1 to [`Self::NODES_MAX`].
+    /// * Returns each node's ports, which all come from one contiguous range. Also returns a UDP
+    ///   socket, bound to the first port in the range. The socket acts as a lock on the port range,
+    ///   so the caller must keep the socket open. If another `tern demo` process picks the same
+    ///   range, it fails to bind this UDP port and tries a different range.
+    /// * Errors: in every attempt, at least one of the chosen ports was in use.
     pub(super) fn free(nodes: u8) -> io::Result<(Vec<Self>, UdpSocket)> {
         let places = (PORTS.end - PORTS.start) / Self::PER_DEMO;
         let mut last = io::Error::from(io::ErrorKind::AddrInUse);
@@ -275,7 +279,7 @@ impl Ports {
         Err(last)
     }
 
-    /// Maximum number of nodes of a demonstration.
+    /// Maximum number of nodes in a demo.
     const NODES_MAX: u16 = 5;
     const PER_NODE: u16 = 4;
     const PER_DEMO: u16 = 1 + Self::NODES_MAX * Self::PER_NODE;
@@ -290,10 +294,10 @@ impl Ports {
         Ok(Self { udp, mqtt, http, peers })
     }
 
-    /// Returns the configuration file of a node at these addresses.
+    /// Returns the contents of the configuration file for a node that listens on these addresses.
     ///
     /// * `short`: the short name of the node, like `n1`.
-    /// * `seeds`: the addresses at which all nodes listen for each other.
+    /// * `seeds`: the peer addresses of all nodes.
     pub(super) fn config(
         &self,
         short: &str,
@@ -331,7 +335,7 @@ fn write_config(folder: &Path, text: &str) -> io::Result<()> {
     std::fs::write(folder.join("tern.toml"), text)
 }
 
-/// Adds to an error of the operating system what the demonstration used.
+/// Converts an I/O error into a `DemoError` that names the socket, file or process involved.
 pub(super) fn io_at<T>(what: &'static str, result: io::Result<T>) -> Result<T, DemoError> {
     result.map_err(|source| DemoError::Io { what, source })
 }

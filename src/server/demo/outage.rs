@@ -1,6 +1,6 @@
-//! Simulates the failure of one node during the demonstration. The demonstration kills the leader
-//! of the cluster. The gateways of the killed node get no answers any more, and switch to the next
-//! node. Later the demonstration starts the killed node again, and the node catches up.
+//! Simulates the failure of one node during `tern demo`. The demo kills the cluster's leader. The
+//! gateways that used the killed node stop receiving responses, and switch to the next node. The
+//! demo later restarts the killed node, which then catches up with the cluster.
 
 use clock::{Duration, Instant};
 use serde_json::{Value, json};
@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 use super::DemoError;
 use super::nodes::{Node, Nodes};
 
-/// Minimum time before the outage, so that all devices can activate first.
+/// Minimum delay before a node is killed, so that all devices can activate first.
 const EARLIEST: Duration = Duration::from_secs(10);
-/// A gateway that gets no answer for this time switches to the next node, as if behind a load
-/// balancer.
+/// How long a simulated gateway waits for a response before switching to the next node. This
+/// imitates the failover of a load balancer.
 const SILENCE: Duration = Duration::from_secs(2);
-/// Time between the kill of the node and its restart.
+/// How long the killed node stays down before it is restarted.
 const DEAD: Duration = Duration::from_secs(6);
-/// Minimum time from the restart of the node to the end of the demonstration. In a demonstration
-/// that is too short, no node fails.
+/// Minimum time between the node's restart and the end of the demo. If the demo is too short to
+/// allow for this time, no node is killed.
 const REST: Duration = Duration::from_secs(4);
 
 /// The stages of a simulated node failure.
@@ -29,7 +29,7 @@ enum Stage {
     Over,
 }
 
-/// The state of the outage: its stage, and the killed node.
+/// The state of the simulated node failure: the current stage, and which node was killed.
 #[derive(Debug)]
 pub(super) struct Outage {
     stage: Stage,
@@ -37,21 +37,24 @@ pub(super) struct Outage {
     victim: usize,
 }
 
-/// One step of the outage: what to print, and which gateways switch to another node.
+/// Describes one step of the simulated node failure, such as killing the node or restarting it.
+/// Each step has a message to print, and can redirect gateways to another node.
 #[derive(Debug)]
 pub(super) struct Turn {
-    /// The text that describes the step for people.
+    /// A human-readable description of the step.
     pub(super) text: String,
-    /// The step of the outage as a JSON object, for programs.
+    /// A machine-readable description of the step, for JSON output.
     pub(super) json: Value,
-    /// Indexes of two nodes. From this step on, the gateways of the first node send to the second
-    /// node.
+    /// The gateway redirection that this step requires, if any, as a pair `(from, to)`. Both values
+    /// are node indices. The gateways originally assigned to node `from` now send their traffic to
+    /// node `to`.
     pub(super) point: Option<(usize, usize)>,
 }
 
 impl Outage {
-    /// Plans an outage after a third of the demonstration's duration. There is no outage if the
-    /// demonstration is too short or has only one node.
+    /// Schedules the simulated node failure. A node is killed after a third of the demo's duration,
+    /// or after `EARLIEST` if that is later. No node is killed if the demo is too short or has only
+    /// one node.
     pub(super) fn new(nodes: usize, now: Instant, duration: Option<Duration>) -> Self {
         let wait = duration.map_or(EARLIEST, |duration| (duration / 3).max(EARLIEST));
         let fits = duration.is_none_or(|duration| wait + DEAD + REST <= duration);
@@ -62,15 +65,16 @@ impl Outage {
         Self { stage, victim: 0 }
     }
 
-    /// Returns whether a node is down or still has to catch up.
+    /// Returns whether the killed node is currently down or catching up.
     pub(super) fn is_on(&self) -> bool {
         !matches!(self.stage, Stage::Calm { .. } | Stage::Over)
     }
 
-    /// Executes the next step of the outage if it is due.
+    /// Performs the next step of the simulated node failure, if that step is due.
     ///
-    /// * `silent`: a function that lists the gateways of a killed node.
-    /// * Errors: the killed node cannot be started again.
+    /// * `silent`: a callback that lists the gateways affected by killing a node. The callback
+    ///   takes the node's index and returns the gateways' names.
+    /// * Errors: the killed node cannot be restarted.
     pub(super) fn step(
         &mut self,
         now: Instant,
@@ -137,8 +141,8 @@ fn kill(node: &mut Node, leads: bool, gateways: &[&str]) -> Turn {
     Turn { text, json, point: None }
 }
 
-/// Asks a running node for the members of the cluster, and returns the first member that `wanted`
-/// accepts.
+/// Fetches the list of cluster members from a running node, and returns the first member that
+/// matches the predicate `wanted`.
 fn member(nodes: &Nodes, wanted: impl Fn(&Value) -> bool) -> Option<Value> {
     let info = nodes.any()?.get("/api/v1/cluster")?;
     info["members"].as_array()?.iter().find(|one| wanted(one)).cloned()
@@ -149,7 +153,7 @@ fn leader(nodes: &Nodes) -> Option<usize> {
     nodes.all.iter().position(|node| leads.split('@').next() == Some(node.short.as_str()))
 }
 
-/// Reports whether a node is ready and has all entries of the replicated log.
+/// Reports whether a node is ready and has fully caught up with the Raft log.
 fn is_level(nodes: &Nodes, place: usize) -> bool {
     let node = &nodes.all[place];
     let own = |one: &Value| one["name"].as_str().unwrap_or_default().starts_with(&node.short);

@@ -1,6 +1,6 @@
-//! Runs the demonstration. Devices activate and send readings, an application answers some of them,
-//! and every event from MQTT is printed. If there are several nodes, one is killed and started
-//! again.
+//! The main loop of `tern demo`. Devices activate and send sensor readings, and an application
+//! responds to some readings with a downlink. Every MQTT event is printed. If there are several
+//! nodes, one node is killed and restarted.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -26,45 +26,45 @@ use super::{DemoArgs, DemoError};
 use crate::field::{Field, FieldConfig, FieldEvent};
 use crate::world::RealWorld;
 
-/// Time that a demonstration with one node waits at its end for the last frames and events.
+/// Maximum time that a single-node demo waits for outstanding frames and events before it exits.
 const LAST_WORDS: Duration = Duration::from_secs(3);
-/// Longest time that a demonstration with several nodes waits at its end. The limit includes the
-/// restart of a killed node.
+/// Maximum time that a multi-node demo waits for outstanding frames and events before it exits.
+/// This timeout allows enough time for a killed node to restart.
 const LAST_WORDS_OF_MANY: Duration = Duration::from_secs(20);
-/// Time between two checks for devices that must activate or send.
+/// Interval at which the demo checks whether any device is due to activate or send an uplink.
 pub(super) const STEP: Duration = Duration::from_millis(100);
-/// Time between two lines with the counts of the demonstration.
+/// Interval at which the demo prints the numbers of accepted, delivered and lost uplinks.
 const LEDGER_EVERY: Duration = Duration::from_secs(5);
-/// Pause before the MQTT subscriber tries the next node.
+/// Delay before the MQTT subscriber tries to connect to the next node.
 const RECONNECT_EVERY: Duration = Duration::from_millis(200);
-/// Time for which the MQTT session of the subscriber outlives a connection, in seconds.
+/// Session expiry interval of the demo's MQTT subscriber, in seconds.
 const SESSION_S: u32 = 600;
-/// The application queues one downlink for a device after this number of uplinks.
+/// The demo application queues a downlink each time a device has sent this many uplinks.
 const ANSWER_EVERY: u32 = 3;
-/// Maximum number of events from simulated gateways and devices that can wait in the queue.
+/// Capacity of the channel that carries events from the simulated gateways and devices.
 const FIELD_EVENTS_MAX: usize = 4_096;
 
 struct Play {
     world: RealWorld,
     nodes: Nodes,
     field: Field,
-    /// The target node of each gateway, as an index.
+    /// For each gateway, the index of the node that it currently sends to.
     points: Vec<usize>,
     actors: Vec<Actor>,
     application: String,
     client: ClientConfig,
-    /// The MQTT connection for events; `None` while the subscriber looks for another node.
+    /// The MQTT connection on which events arrive; `None` while the subscriber is reconnecting.
     link: Option<Link>,
-    /// New connections of the subscriber, each with the index of its node.
+    /// Receives each newly opened MQTT connection, with the index of the node that accepted it.
     links: mpsc::Receiver<(usize, Link)>,
     found: mpsc::Sender<(usize, Link)>,
     voice: Voice,
     ledger: Ledger,
-    /// The time at which the counts are printed next.
+    /// The next time at which to print the uplink statistics.
     ledger_at: Instant,
 }
 
-/// Runs the demonstration until its time is over or the user stops it.
+/// Runs the demo until the requested duration has elapsed or the user interrupts it.
 pub(super) async fn run(args: &DemoArgs, voice: Voice) -> Result<(), DemoError> {
     let region = Region::from_name(&args.region)?;
     let how_many =
@@ -96,8 +96,8 @@ impl Play {
             let conf = GlobalConf::mixed(region, usize::from(seed));
             let mut config = ForwarderConfig::new(*gateway, conf, [seed; 32]);
             if nodes.all.len() > 1 {
-                // Let gateways send PULL_DATA often. A node that takes over a gateway can send
-                // downlinks only after it has received PULL_DATA from this gateway.
+                // Make the gateways send PULL_DATA frequently. When a gateway switches nodes, the
+                // new node needs a PULL_DATA from the gateway before it can send downlinks.
                 config.keepalive = Duration::from_secs(1);
             }
             config
@@ -107,7 +107,8 @@ impl Play {
             gateways: cast.gateways.iter().zip(1..).map(forwarder).collect(),
             devices: cast.devices,
         };
-        // If the queue is full, the event is lost, and the final counts are too low.
+        // If the channel is full, the event is dropped, and the demo's final statistics will be too
+        // low.
         let field = Field::start(config, move |event| drop(report.try_send(event)));
         let field = field.map_err(|source| DemoError::Io { what: "gateways", source })?;
         let client = ClientConfig::new(Version::V5, "tern-demo").account("demo", &cast.password);
@@ -205,7 +206,8 @@ impl Play {
         if self.nodes.all.len() == 1 { LAST_WORDS } else { LAST_WORDS_OF_MANY }
     }
 
-    /// Executes the next step of the outage if it is due, and prints the counts when it is time.
+    /// Performs the next scripted step, such as killing or restarting a node, if that step is due.
+    /// Also prints the uplink statistics periodically.
     fn story(&mut self, now: Instant, outage: &mut Outage) -> Result<(), DemoError> {
         if let Some(error) = self.nodes.ended() {
             return Err(error);
@@ -239,20 +241,22 @@ impl Play {
         self.voice.note(&text, &self.ledger.json(now))
     }
 
-    /// Makes the gateways of the node `home` send to the node `to` from now on.
+    /// Redirects the gateways that were originally assigned to node `home`, so that they send to
+    /// node `to`.
     fn point(&mut self, home: usize, to: usize) {
         let nodes = self.nodes.all.len();
         for (gateway, point) in self.points.iter_mut().enumerate() {
             if gateway % nodes == home {
                 *point = to;
-                // Ignore an error, because it only means that the simulated gateways no longer
-                // respond.
+                // Ignore errors. Redirecting fails only if the gateway simulation has ended or is
+                // not keeping up with its commands.
                 let _ = self.field.point(gateway, self.nodes.all[to].udp);
             }
         }
     }
 
-    /// Starts a task that connects the subscriber to the first node that accepts it.
+    /// Spawns a task that tries each node in turn until one accepts the MQTT subscriber's
+    /// connection.
     fn connect(&self) {
         let brokers: Vec<SocketAddr> = self.nodes.all.iter().map(|node| node.mqtt).collect();
         let (client, found) = (self.client.clone(), self.found.clone());
@@ -260,7 +264,7 @@ impl Play {
             for (node, broker) in brokers.iter().enumerate().cycle() {
                 let link = Link::open(*broker, client.clone(), &["application/#"]).await;
                 if let Ok(link) = link {
-                    // Ignore an error, because it only means that the demonstration has ended.
+                    // Ignore errors, which only mean that the demo has ended.
                     let _ = found.send((node, link)).await;
                     return;
                 }
@@ -293,15 +297,15 @@ impl Play {
         time_of_day(self.world.now().wall)
     }
 
-    /// Lets devices activate or send a reading when they are due.
+    /// Sends the next join-request or sensor reading for each device whose timer has expired.
     fn act(&mut self, now: Instant) {
         for (number, actor) in (0..).zip(&mut self.actors) {
             if actor.next > now {
                 continue;
             }
             if !actor.joined {
-                // A join-accept arrives 5 s after the join-request at the earliest, and the device
-                // waits 6 s for it.
+                // A join-accept arrives no earlier than 5 s after the join-request, and the device
+                // waits 6 s for the join-accept.
                 actor.next = now + Duration::from_secs(8);
                 let _ = self.field.join(actor.dev_eui);
                 continue;
@@ -348,8 +352,8 @@ impl Play {
                 self.ledger.heard += 1;
                 let what = format!("#{:<4} {}", down.fcnt, readable(&down.payload));
                 self.voice.heard(&time, &actor.name, &what)?;
-                // Let the device send its next uplink soon, because this uplink carries the
-                // acknowledgement of a confirmed downlink.
+                // Schedule the device's next uplink soon, because that uplink is needed to
+                // acknowledge a confirmed downlink.
                 actor.next = actor.next.min(now + Duration::from_millis(1_500));
             }
             DeviceEffect::Done { fcnt, acked: true, .. } => {
@@ -367,7 +371,7 @@ impl Play {
         Ok(())
     }
 
-    /// Counts and prints an event from MQTT, and answers some of the uplinks with a downlink.
+    /// Counts and prints an MQTT event, and responds to some uplink events by queuing a downlink.
     fn take(&mut self, event: &Event) -> Result<(), DemoError> {
         let dev_eui = event.text("/deviceInfo/devEui").to_owned();
         let id = event.text("/deduplicationId").to_owned();
@@ -385,8 +389,8 @@ impl Play {
         Ok(())
     }
 
-    /// Queues a downlink after some of the uplinks, as an application does. Every second downlink
-    /// is confirmed.
+    /// Queues a downlink in response to some of the uplinks, as a real application would. The
+    /// downlinks alternate between confirmed and unconfirmed.
     fn answer(&mut self, dev_eui: &str) -> Result<(), DemoError> {
         let find = self.actors.iter().find(|actor| actor.dev_eui.to_string() == dev_eui);
         let (Some(actor), Some(link)) = (find, &self.link) else { return Ok(()) };
@@ -402,8 +406,9 @@ impl Play {
         });
         let topic = format!("application/{}/device/{dev_eui}/command/down", self.application);
         let published = link.publish(&topic, command.to_string().into_bytes());
-        // With several nodes, ignore a failure, because the connected node may just have been
-        // killed. With a single node, a failure ends the demonstration.
+        // Publishing can fail because the demo has just killed the node that the MQTT client uses.
+        // Ignore that error. A single-node demo never kills its node, so a publish error there is
+        // unexpected and fatal.
         self.ledger.queued += u32::from(published.is_ok());
         match published {
             Err(source) if self.nodes.all.len() == 1 => Err(DemoError::Io { what: "MQTT", source }),
@@ -413,7 +418,8 @@ impl Play {
 
     /// Prints the summary, and stops the nodes.
     ///
-    /// * Errors: no device has joined, or an accepted uplink was lost.
+    /// * Errors: fails if no device managed to activate. A demo with several nodes also fails if an
+    ///   accepted uplink was lost.
     fn close(mut self) -> Result<(), DemoError> {
         self.voice.blank()?;
         self.show_ledger(None)?;
@@ -435,7 +441,7 @@ impl Play {
     }
 }
 
-/// Waits for the next message to the subscriber. If there is no connection, the future never
+/// Waits for the MQTT subscriber's next message. If there is no connection, the future never
 /// resolves.
 async fn next_message(link: &mut Option<Link>) -> Option<super::link::Message> {
     match link {

@@ -1,5 +1,5 @@
-//! Registers the gateways, the devices, the application and the MQTT account of the demonstration
-//! through the HTTP API of one node.
+//! Registers the demo's gateways, devices, application and MQTT account through one node's HTTP
+//! API.
 
 use clock::Instant;
 use host::world::World;
@@ -13,8 +13,8 @@ use super::nodes::Admin;
 use crate::field::FieldDevice;
 use crate::world::RealWorld;
 
-/// EUIs and names of the simulated gateways. In a cluster, each node has one gateway. A
-/// demonstration with one node uses only the first two gateways.
+/// EUIs and names of the simulated gateways. In a multi-node demo, each node is assigned one
+/// gateway. A single-node demo uses only the first two gateways.
 pub(super) const GATEWAYS: [(u64, &str); 5] = [
     (0x0016_C001_F153_A14C, "roof"),
     (0x0016_C001_F153_A14D, "cellar"),
@@ -27,23 +27,23 @@ const FIRST_DEVICE: u64 = 0x70B3_D57E_D000_0001;
 /// Name of the tenant that every new cluster has.
 const TENANT: &str = "tern";
 
-/// One simulated device, with what it has done so far.
+/// A simulated device and its current state in the demo.
 pub(super) struct Actor {
     /// DevEUI of the device.
     pub(super) dev_eui: DevEui,
     /// Name of the device.
     pub(super) name: String,
-    /// The quantity that the device measures.
+    /// The physical quantity that the device measures.
     pub(super) quantity: Quantity,
-    /// Whether the device is activated.
+    /// Whether the device has completed over-the-air activation.
     pub(super) joined: bool,
     /// Number of uplinks that the device has sent.
     pub(super) uplinks: u32,
-    /// The time of the device's next join-request or uplink.
+    /// The scheduled time of the device's next join-request or uplink.
     pub(super) next: Instant,
 }
 
-/// The quantity that a device measures.
+/// The physical quantity that a simulated sensor measures.
 #[derive(Clone, Copy)]
 pub(super) enum Quantity {
     Temperature,
@@ -60,7 +60,8 @@ impl Quantity {
         (Self::Moisture, "soil"),
     ];
 
-    /// Returns the simulated sensor value with this number. Consecutive readings differ a little.
+    /// Returns the simulated sensor reading with the given sequence number. The sensor's value
+    /// changes slightly from one reading to the next.
     pub(super) fn reading(self, number: u32) -> String {
         match self {
             Self::Temperature => format!("{}.{} C", 20 + number % 3, number * 7 % 10),
@@ -72,13 +73,13 @@ impl Quantity {
     }
 }
 
-/// All objects that take part in the demonstration.
+/// Everything that the demo has registered: an application, an MQTT account, devices and gateways.
 pub(super) struct Cast {
     /// Id of the application.
     pub(super) application: String,
     /// Password of the MQTT account `demo`.
     pub(super) password: String,
-    /// The simulated devices, with what they have done so far.
+    /// The simulated devices and their current state.
     pub(super) actors: Vec<Actor>,
     /// The configuration of the simulated devices.
     pub(super) devices: Vec<FieldDevice>,
@@ -86,10 +87,11 @@ pub(super) struct Cast {
     pub(super) gateways: Vec<GatewayEui>,
 }
 
-/// Registers all objects that take part in the demonstration.
+/// Registers everything that the demo needs: an application, a device profile, gateways, devices
+/// and an MQTT account.
 ///
 /// * `nodes`: the number of nodes in the cluster.
-/// * Errors: the node refuses an API call.
+/// * Errors: the node rejects an API call.
 pub(super) fn provision(
     node: &Admin,
     nodes: usize,
@@ -170,9 +172,10 @@ fn register(
     Ok((Actor { dev_eui, name, quantity, joined: false, uplinks: 0, next }, config))
 }
 
-/// Chooses how well each gateway receives a device. In a demonstration with one node, one gateway
-/// receives every device, and the other receives half of them. With several nodes, gateways of at
-/// least two nodes receive each device. The signal strength differs a little from device to device.
+/// Returns the strength of a device's radio signal at each gateway. A single-node demo has two
+/// gateways: the first is in range of every device, and the second is in range of half of the
+/// devices. In a multi-node demo, each device is in range of at least two gateways, which are
+/// assigned to different nodes. The signal strength varies slightly from device to device.
 fn signals(number: u8, nodes: usize, gateways: usize) -> Vec<Option<Signal>> {
     let step = i16::from(number % 8);
     let near = Signal { rssi_dbm: -71 - 4 * step, snr_ddb: 95 - 10 * step };

@@ -1,4 +1,4 @@
-//! Finds nodes by the A, AAAA or SRV records of a DNS name.
+//! Discovers nodes by looking up the A, AAAA or SRV records of a DNS name.
 //!
 //! Sources: RFC 1035, RFC 3596 (AAAA), RFC 2782 (SRV).
 
@@ -16,24 +16,25 @@ use host::discovery::Board;
 
 use super::{addresses_of, pause};
 
-/// Shortest and longest time between two questions. Between them, the TTL of the answer counts.
+/// Minimum and maximum interval between DNS lookups. The actual interval is the TTL of the DNS
+/// response, clamped to this range.
 const ASK_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
-/// Time limit for one name server to answer.
+/// Timeout for a query to a single name server.
 const SERVER_MAX: Duration = Duration::from_secs(2);
-/// Time limit for all questions that one list of nodes needs.
+/// Overall timeout for one discovery round, which can involve several DNS queries.
 const LOOKUP_MAX: Duration = Duration::from_secs(8);
 
-/// The settings `cluster.dns.*`.
+/// The `cluster.dns.*` settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Dns {
     pub(crate) name: String,
-    /// A, AAAA or SRV.
+    /// The DNS record type to query: A, AAAA or SRV.
     pub(crate) record: RecordType,
-    /// The type of the records that give the addresses of SRV targets: A or AAAA.
+    /// The record type used to resolve SRV targets to IP addresses: A or AAAA.
     pub(crate) target_record: RecordType,
-    /// Name servers to ask. If there are none, the node asks those of the system.
+    /// The name servers to query. If this list is empty, the system's name servers are used.
     pub(crate) servers: Vec<SocketAddr>,
-    /// Ports at which nodes listen, for records without a port.
+    /// The peer ports to try for A and AAAA records, which do not include a port.
     pub(crate) ports: Vec<u16>,
 }
 
@@ -55,7 +56,8 @@ impl Dns {
         }
     }
 
-    /// Makes a resolver without a cache, which knows the present content of `/etc/resolv.conf`.
+    /// Creates a non-caching DNS resolver. Unless name servers are configured explicitly, each call
+    /// rereads `/etc/resolv.conf`.
     fn resolver(&self) -> Result<TokioResolver, String> {
         let server = |address: &SocketAddr| {
             let mut server = NameServerConfig::udp_and_tcp(address.ip());
@@ -75,7 +77,7 @@ impl Dns {
         builder.build().map_err(|error| error.to_string())
     }
 
-    /// Returns the addresses of the nodes, and the shortest TTL of their records.
+    /// Returns the addresses of the discovered nodes, and the shortest TTL among the DNS records.
     async fn look_up(&self) -> Result<(Vec<PeerAddress>, Duration), String> {
         let resolver = self.resolver()?;
         let found = records(&resolver, &self.name, self.record).await?;
@@ -89,7 +91,8 @@ impl Dns {
         if services.len() > ADDRESSES_MAX {
             return Err(format!("{} SRV records are more than {ADDRESSES_MAX}", services.len()));
         }
-        // A target without an address must not hide the other nodes.
+        // If one SRV target cannot be resolved, the lookup must still return the addresses of the
+        // other targets.
         let targets = services.iter().map(|(name, _)| records(&resolver, name, self.target_record));
         for ((name, port), found) in services.iter().zip(join_all(targets).await) {
             match at_ports(&found.unwrap_or_default(), &[*port]) {
@@ -101,7 +104,8 @@ impl Dns {
     }
 }
 
-/// Returns the records of a name. A name that does not exist has none.
+/// Looks up the DNS records of the given type for a domain name. Returns an empty list if the
+/// domain name does not exist.
 async fn records(
     resolver: &TokioResolver,
     name: &str,
@@ -114,7 +118,7 @@ async fn records(
     }
 }
 
-/// Returns the addresses of the A and AAAA records, each at all of these ports.
+/// Returns every combination of an IP address from the A and AAAA records with a port from `ports`.
 fn at_ports(records: &[Record], ports: &[u16]) -> Vec<PeerAddress> {
     let hosts = records.iter().filter_map(|record| record.data.ip_addr());
     hosts.flat_map(|host| addresses_of(&host.to_string(), ports)).collect()

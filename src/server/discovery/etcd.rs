@@ -1,4 +1,4 @@
-//! Finds nodes by keys in etcd, and lets etcd choose the node that founds the cluster.
+//! Discovers nodes through keys in etcd, and uses etcd to choose the node that founds the cluster.
 //!
 //! | key below `PREFIX/CLUSTER/` | value | lifetime |
 //! |---|---|---|
@@ -6,7 +6,7 @@
 //! | `genesis` | `founding KEY NAME`, written only if the key is absent | the lease of that node |
 //! | `genesis` | `founded` | for ever |
 //!
-//! Members write their keys again when etcd has lost them.
+//! If etcd loses its data, the cluster members write their keys again.
 
 mod keys;
 
@@ -21,31 +21,36 @@ use super::{notice, pause};
 use crate::world::draw;
 use keys::{Keys, Lifetime};
 
-/// Time between two rounds of a member. After etcd has lost its keys, a member must write them
-/// again before a new node has waited for [`cluster::founding::LONG_SIGHT`].
+/// Interval at which a cluster member refreshes its etcd keys and reads the list of nodes. A new
+/// node waits a while for existing members to appear before it creates a cluster (see
+/// [`cluster::founding::LONG_SIGHT`]). Members must refresh their etcd keys at a shorter interval
+/// than a new node waits. Even if etcd loses its data, the members then recreate their keys in time
+/// for a new node to find them. The new node therefore joins the existing cluster instead of
+/// creating a second one.
 const ROUND_EVERY: Duration = Duration::from_secs(2);
-/// The value of the key `genesis` for a cluster that exists.
+/// The etcd key `genesis` is set to this value to show that the cluster already exists.
 const FOUNDED: &str = "founded";
 
-/// The settings `cluster.etcd.*`.
+/// The `cluster.etcd.*` settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Etcd {
-    /// The servers of one etcd cluster; at least one.
+    /// The servers of the etcd cluster. The list is never empty.
     pub(crate) servers: Vec<Origin>,
     pub(crate) trust: Trust,
-    /// The user's name and password.
+    /// The etcd user name and password.
     pub(crate) login: Option<(String, Zeroizing<String>)>,
-    /// The prefix and the name of the cluster, with a slash after each.
+    /// The common prefix of this cluster's etcd keys, in the form `PREFIX/CLUSTER/`.
     pub(crate) folder: String,
-    /// Time after which etcd deletes the keys of a silent node.
+    /// How long etcd retains a node's keys after the node has stopped refreshing them.
     pub(crate) node_ttl: Duration,
-    /// Whether to speak version 2 of etcd's API instead of version 3.
+    /// Whether to use version 2 of the etcd API instead of version 3.
     pub(crate) is_v2: bool,
 }
 
 impl Etcd {
     pub(super) async fn run(&self, board: &Board) {
-        // Nodes begin with different servers, and stay with a server while it works.
+        // Each node picks a random etcd server at first, and keeps using that server until a
+        // request fails.
         let mut keys = Keys::new(self, usize::from(draw()[0]));
         loop {
             let (own, asked) = (notice(board).await, tokio::time::Instant::now());
@@ -65,11 +70,12 @@ impl Etcd {
         }
     }
 
-    /// Renews this node's keys, and reads those of all nodes.
+    /// Refreshes this node's registration in etcd, and reads the addresses of all registered nodes.
     async fn round(&self, keys: &mut Keys<'_>, own: &Notice) -> Result<Finding, String> {
         let nodes = format!("{}nodes/", self.folder);
         let mut obstacle = None;
-        // The keys of a node that has left its cluster end with its lease.
+        // A node that has left its cluster stops refreshing its etcd keys, so they disappear when
+        // its lease expires.
         if own.posture != Posture::Apart {
             keys.hold(&format!("{nodes}{}", own.name), &own.address).await?;
             obstacle = self.settle_genesis(keys, own).await?;
@@ -79,9 +85,12 @@ impl Etcd {
         Ok(Finding { addresses, obstacle })
     }
 
-    /// Claims the founding, or records that the cluster exists.
+    /// Tries to create the etcd key `genesis`. Only the node that creates this key is allowed to
+    /// start a new cluster. If this node's cluster stores data or has more than one member, this
+    /// function permanently records in etcd that the cluster exists.
     ///
-    /// * Returns the reason why this node must not found the cluster; `None` if it may.
+    /// * Returns `None` if this node is allowed to create the cluster. Otherwise returns a message
+    ///   that explains why not.
     async fn settle_genesis(
         &self,
         keys: &mut Keys<'_>,

@@ -1,4 +1,4 @@
-//! Sends one HTTP request to etcd or Kubernetes, over TCP or TLS, and reads the JSON answer.
+//! Sends a single HTTP or HTTPS request to etcd or Kubernetes, and reads the JSON response.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +17,11 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::trust;
 
-/// Time limit for one request, from the connection to the end of the answer.
+/// Timeout for one request, including connecting and reading the whole response.
 const REQUEST_MAX: Duration = Duration::from_secs(4);
-/// Longest answer, in bytes.
+/// Maximum size of a response body, in bytes.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// Longest part of a server's error message that is shown, in characters.
+/// Maximum number of characters to show from a server's error message.
 const MESSAGE_MAX: usize = 300;
 
 /// The scheme, host and port of a server.
@@ -32,7 +32,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Reads a URL without a path, like `https://10.0.0.1:6443`.
+    /// Parses a URL without a path, like `https://10.0.0.1:6443`.
     pub(crate) fn parse(url: &str) -> Result<Self, String> {
         let wrong = || format!("`{url}` is not a URL like https://10.0.0.1:6443, without a path");
         let (scheme, rest) = url.split_once("://").ok_or_else(wrong)?;
@@ -53,12 +53,15 @@ impl std::fmt::Display for Origin {
     }
 }
 
-/// The PEM files for connections with TLS. They are read for each request, so they can be renewed.
+/// The paths of the PEM files used for TLS connections. The PEM files are reread for each request,
+/// so certificates can be renewed without a restart.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Trust {
-    /// The authorities that sign the server's certificate; `None` for those of the system.
+    /// The file of CA certificates used to verify the server; `None` to use the system's CA
+    /// certificates.
     pub(crate) ca_file: Option<String>,
-    /// This node's certificate and its key, if the server asks for one.
+    /// This node's client certificate and private key, for servers that request a client
+    /// certificate.
     pub(crate) identity: Option<(String, String)>,
 }
 
@@ -72,24 +75,25 @@ impl Trust {
 /// One HTTP request.
 pub(super) struct Question<'a> {
     pub(super) method: Method,
-    /// Path and query.
+    /// The path and query string of the URL.
     pub(super) path: &'a str,
-    /// Value of the header `Authorization`.
+    /// Value of the `Authorization` header.
     pub(super) authorization: Option<&'a str>,
-    /// The content type and the body.
+    /// The request's `Content-Type` header and body, if the request has a body.
     pub(super) body: Option<(&'static str, String)>,
 }
 
-/// The status and the JSON body of an answer. A body that is no JSON is a text.
+/// The status and the JSON body of an HTTP response. If the body is not valid JSON, its raw text is
+/// stored as a JSON string.
 pub(super) struct Answer {
     pub(super) status: StatusCode,
     pub(super) body: Value,
 }
 
 impl Answer {
-    /// Returns the body of a successful answer.
+    /// Returns the body if the response indicates success.
     ///
-    /// * Errors: the status and the server's message.
+    /// * Errors: a message that contains the HTTP status and the server's error text.
     pub(super) fn success(self) -> Result<Value, String> {
         if self.status.is_success() && self.body.is_object() {
             return Ok(self.body);
@@ -103,7 +107,7 @@ impl Answer {
 
 /// Sends a request over a new connection.
 ///
-/// * Errors: the reason why there is no answer, as text for an operator.
+/// * Errors: a message that tells an operator why no response was received.
 pub(super) async fn ask(
     origin: &Origin,
     trust: &Trust,
@@ -151,11 +155,13 @@ async fn exchange(
         let text = |_| Value::from(String::from_utf8_lossy(&bytes));
         Ok(Answer { status, body: serde_json::from_slice(&bytes).unwrap_or_else(text) })
     };
-    // The connection ends when the answer has been read, because `sender` is dropped then.
+    // The `answered` future drops `sender` after it has read the response. Dropping `sender` lets
+    // the `connection` future complete too.
     tokio::join!(answered, connection).0
 }
 
-/// Explains a failed exchange. With TLS 1.3, a server refuses a client's certificate only after the
+/// Converts the error from a failed HTTP request into a message for an operator. TLS errors can
+/// occur at this stage too, because a TLS 1.3 server rejects a client certificate only after the
 /// handshake.
 fn explain(error: &hyper::Error) -> String {
     let cause = std::error::Error::source(error).and_then(|cause| cause.downcast_ref());

@@ -1,10 +1,11 @@
-//! Finds nodes by the endpoints of a Kubernetes service.
+//! Discovers nodes from the endpoints of a Kubernetes service.
 //!
-//! The node reads endpoints that are not ready, too. A pod becomes ready only as a member of a
-//! cluster, so pods that waited for ready pods would never start.
+//! Discovery also returns pods that Kubernetes has not yet marked as ready. A Tern pod becomes
+//! ready only after it is a cluster member. If discovery listed only ready pods, the first pods
+//! could never find each other to form a cluster.
 //!
-//! Sources: `discovery/v1/types.go` of repository kubernetes/api; `src/ekka_cluster_k8s.erl` of
-//! repository emqx/ekka for the settings and the form of the names.
+//! Sources: `discovery/v1/types.go` in the kubernetes/api repository; for the settings and the name
+//! formats, `src/ekka_cluster_k8s.erl` in the emqx/ekka repository.
 
 use std::time::Duration;
 
@@ -16,35 +17,38 @@ use serde_json::Value;
 use super::fetch::{Answer, Origin, Question, Trust, ask};
 use super::{addresses_of, pause};
 
-/// The folder in which Kubernetes gives a pod its token, its namespace and the cluster's authority.
+/// The folder in which Kubernetes mounts the service account token, the name of the pod's
+/// namespace, and the Kubernetes CA certificate.
 pub(crate) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// Time between two questions of a member.
+/// Interval at which a cluster member polls the Kubernetes API.
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
-/// How a node addresses a pod.
+/// Selects whether Tern connects to a discovered pod by IP address or by DNS name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Addressing {
-    /// By its IP address.
+    /// Use the pod's IP address.
     Ip,
-    /// By its IP address with dashes, in this domain.
+    /// Use a DNS name that consists of the pod's IP address, written with dashes, followed by the
+    /// given domain.
     Dashed(String),
-    /// By its host name, in this domain.
+    /// Use a DNS name that consists of the pod's host name followed by the given domain.
     Hostname(String),
 }
 
-/// The settings `cluster.k8s.*`.
+/// The `cluster.k8s.*` settings.
 #[derive(Clone, Debug)]
 pub(crate) struct K8s {
     pub(crate) server: Origin,
     pub(crate) trust: Trust,
-    /// File with the bearer token; `None` to send no token.
+    /// The file that contains the bearer token; `None` to send no token.
     pub(crate) token_file: Option<String>,
     pub(crate) namespace: String,
     pub(crate) service: String,
     pub(crate) addressing: Addressing,
-    /// Whether nodes reach each other over IPv6. A service with both families lists each pod twice.
+    /// Whether nodes reach each other over IPv6. A dual-stack service lists each pod twice, once
+    /// for IPv4 and once for IPv6.
     pub(crate) is_ipv6: bool,
-    /// Ports at which nodes listen.
+    /// The peer ports to try on each pod.
     pub(crate) ports: Vec<u16>,
 }
 
@@ -61,7 +65,8 @@ impl K8s {
     }
 
     async fn get(&self, path: &str) -> Result<Answer, String> {
-        // Kubernetes replaces the token before it expires, so each request reads the file.
+        // Kubernetes rotates the token before it expires, so reread the token file for each
+        // request.
         let read = |file: &String| match std::fs::read_to_string(file) {
             Ok(token) => Ok(format!("Bearer {}", token.trim())),
             Err(error) => Err(format!("cannot read the token in {file}: {error}")),
@@ -72,8 +77,9 @@ impl K8s {
         ask(&self.server, &self.trust, question).await
     }
 
-    /// Asks for the EndpointSlices of the service. Asks for its Endpoints if the server is too old
-    /// for slices, if the pod may not list them, or if there are none.
+    /// Queries Kubernetes for the service's EndpointSlices. Falls back to the Endpoints resource if
+    /// Kubernetes is too old to support EndpointSlices, this pod lacks permission to list them, or
+    /// the service has no EndpointSlices.
     async fn list(&self) -> Result<Finding, String> {
         let Self { namespace, service, .. } = self;
         let slices = format!(
@@ -123,7 +129,8 @@ impl K8s {
     }
 }
 
-/// Returns the items of a JSON list. Kubernetes writes an empty list as null, or leaves it out.
+/// Returns the items of a JSON array. Kubernetes encodes an empty array as null, or omits the
+/// field.
 fn each(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }

@@ -1,6 +1,7 @@
-//! Finds nodes by IPv4 multicast. Each node sends a [`cluster::discovery::beacon`] every second.
+//! Discovers nodes through IPv4 multicast. Each node multicasts a discovery announcement
+//! ([`cluster::discovery::beacon`]) every second.
 //!
-//! Source: RFC 1112 for the group, ip(7) for the options of the socket.
+//! Source: RFC 1112 for multicast groups, and ip(7) for the socket options.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,23 +16,27 @@ use tokio::time::Instant;
 
 use super::notice;
 
-/// Time between two beacons of a node.
+/// Interval at which a node sends its multicast announcement.
 const BEACON_EVERY: Duration = Duration::from_secs(1);
-/// A node joins the group anew after this many beacons. When a network interface is deleted and
-/// made again, the old socket hears nothing and reports no error.
+/// The node opens a new socket and rejoins the multicast group after sending this many
+/// announcements. The socket must be replaced regularly, because it silently stops receiving if its
+/// network interface is deleted and recreated.
 const BEACONS_PER_SOCKET: u32 = 5;
 
-/// The settings `cluster.mcast.*`.
+/// The `cluster.mcast.*` settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Mcast {
     pub(crate) group: Ipv4Addr,
-    /// A node listens on the first port that it can have, and sends to all of them.
+    /// The multicast ports. A node sends each announcement to the multicast group on all of these
+    /// ports. The node listens on the first free port in this list.
     pub(crate) ports: Vec<u16>,
-    /// Address of the interface to use. With 0.0.0.0, the route to the group decides.
+    /// Address of the interface to use. With 0.0.0.0, the kernel chooses the interface by looking
+    /// up the multicast address in the routing table.
     pub(crate) interface: Ipv4Addr,
-    /// Number of routers that a beacon may pass, plus one.
+    /// The IP time-to-live of the multicast announcements: one more than the number of routers that
+    /// they can cross.
     pub(crate) ttl: u8,
-    /// Whether other nodes on the same machine receive the beacons.
+    /// Whether multicast announcements are looped back to other nodes on the same machine.
     pub(crate) loops: bool,
 }
 
@@ -39,7 +44,8 @@ impl Mcast {
     pub(super) async fn run(&self, board: &Board) {
         let (began, mut heard, mut joined) = (Instant::now(), Heard::default(), None);
         loop {
-            // The new socket joins before the old one closes, so the machine stays in the group.
+            // Join the multicast group on the new socket before closing the old one. If the old
+            // socket were closed first, this machine would briefly drop out of the multicast group.
             let error = match self.join(joined.is_none()) {
                 Ok(socket) => {
                     match self.exchange(joined.insert(socket), board, began, &mut heard).await {
@@ -59,9 +65,10 @@ impl Mcast {
         }
     }
 
-    /// Binds the first free port, and joins the group. Nodes on one machine share a port.
+    /// Binds a socket to the first available port, and joins the multicast group. Several nodes on
+    /// the same machine can share a port.
     ///
-    /// * `is_first`: whether the node has not joined the group before.
+    /// * `is_first`: whether the node is joining the multicast group for the first time.
     fn join(&self, is_first: bool) -> io::Result<UdpSocket> {
         for (taken, port) in self.ports.iter().enumerate() {
             let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
@@ -84,9 +91,10 @@ impl Mcast {
         Err(io::ErrorKind::AddrInUse.into())
     }
 
-    /// Sends [`BEACONS_PER_SOCKET`] beacons, and receives those of other nodes meanwhile.
+    /// Sends [`BEACONS_PER_SOCKET`] multicast announcements, and receives other nodes'
+    /// announcements in between.
     ///
-    /// * `began`: the origin of the times in `heard`.
+    /// * `began`: the instant from which the timestamps in `heard` are measured.
     async fn exchange(
         &self,
         socket: &UdpSocket,
@@ -95,7 +103,8 @@ impl Mcast {
         heard: &mut Heard,
     ) -> io::Result<()> {
         let now = || clock::Instant::ZERO + began.elapsed();
-        // One byte more shows that a datagram is too long.
+        // The buffer is one byte larger than the longest valid announcement, so that oversized
+        // datagrams can be detected.
         let mut buffer = [0; BEACON_BYTES_MAX + 1];
         for _ in 0..BEACONS_PER_SOCKET {
             let own = notice(board).await;

@@ -1,7 +1,9 @@
-//! Asks DNS, etcd or Kubernetes for the addresses of other nodes, or listens to a multicast group.
+//! Discovers the addresses of other nodes by querying DNS, etcd or Kubernetes, or by listening to a
+//! multicast group.
 //!
-//! Each source posts its answers to the node's [`Board`], and decides nothing about members.
-//! [`cluster::discovery`] says what a node makes of the answers.
+//! Each discovery mechanism (`Provider`) passes the addresses that it finds to the node through a
+//! shared [`Board`]. The code in this module makes no decisions about cluster membership.
+//! [`cluster::discovery`] describes how a node uses the discovered addresses.
 
 pub(crate) mod dns;
 pub(crate) mod etcd;
@@ -15,12 +17,13 @@ use cluster::discovery::Posture;
 use cluster::identity::PeerAddress;
 use host::discovery::{Board, Notice};
 
-/// Time between two questions of a node without a cluster. Such a node serves no device yet.
+/// Interval between discovery queries while the node is not yet in a cluster. A node cannot serve
+/// devices until it is in a cluster, so it polls frequently in order to discover its peers quickly.
 const SEEKING_EVERY: Duration = Duration::from_secs(1);
-/// How often a source checks whether its node has begun to listen for other nodes.
+/// How often a discovery provider checks whether the node has started accepting peer connections.
 const NOTICE_LOOK: Duration = Duration::from_millis(20);
 
-/// A source of addresses that can change, with its settings.
+/// A dynamic discovery mechanism (multicast, DNS, etcd or Kubernetes) and its settings.
 #[derive(Clone, Debug)]
 pub(crate) enum Provider {
     Mcast(mcast::Mcast),
@@ -29,7 +32,7 @@ pub(crate) enum Provider {
     K8s(k8s::K8s),
 }
 
-/// How a node finds other nodes. The default value is for a node without discovery.
+/// The mechanism that a node uses to discover other nodes. The default value disables discovery.
 #[derive(Clone, Debug, Default)]
 pub struct Discovery {
     pub(crate) board: Board,
@@ -37,7 +40,8 @@ pub struct Discovery {
 }
 
 impl Discovery {
-    /// Posts the answers of the source until the future is dropped.
+    /// Runs the configured discovery provider and publishes its results to the node, until the
+    /// future is dropped.
     pub(crate) async fn run(self) {
         match self.provider {
             None => {}
@@ -49,7 +53,8 @@ impl Discovery {
     }
 }
 
-/// Waits until the node listens for other nodes, and returns what it announces.
+/// Waits until the node accepts peer connections, and returns the details that the node advertises
+/// about itself.
 async fn notice(board: &Board) -> Notice {
     loop {
         match board.notice() {
@@ -59,17 +64,18 @@ async fn notice(board: &Board) -> Notice {
     }
 }
 
-/// Waits for the time of the next question.
+/// Sleeps until the next discovery query is due.
 ///
-/// * `asked`: when the last question was asked.
-/// * `usual`: the time between two questions of a member.
+/// * `asked`: when the previous discovery query started.
+/// * `usual`: the time between discovery queries after the node has become a cluster member.
 async fn pause(board: &Board, asked: tokio::time::Instant, usual: Duration) {
     let is_seeking = notice(board).await.posture == Posture::Seeking;
     let pause = if is_seeking { usual.min(SEEKING_EVERY) } else { usual };
     tokio::time::sleep_until(asked + pause).await;
 }
 
-/// Returns the addresses of a host at these ports. A text that is no host has no address.
+/// Returns one peer address for each of the given ports on `host`. Returns an empty list if `host`
+/// is not a valid host name or IP address.
 fn addresses_of(host: &str, ports: &[u16]) -> Vec<PeerAddress> {
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     ports.iter().filter_map(|port| format!("{host}:{port}").parse().ok()).collect()

@@ -1,4 +1,4 @@
-//! Tests the replicated log on a real disk: the order of writes, group commit, restarts and speed.
+//! Tests the Raft log on a real disk: write ordering, group commit, restarts and performance.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use openraft_rt_tokio::TokioRuntime;
 
 use super::*;
 
-/// A new folder for one test, which is removed at the end.
+/// A temporary folder for one test. The folder is removed when this value is dropped.
 struct Place(PathBuf);
 
 impl Place {
@@ -42,13 +42,13 @@ async fn batches_are_durable_in_the_order_submitted() {
         let after = index.checked_sub(1);
         Batch::new().with(Op::PutLog { after, index, record: Bytes::from_static(b"x") })
     };
-    // The storage accepts batches of the log only in the order of their indexes.
+    // The storage accepts batches of log entries only in index order.
     let tickets: Vec<Ticket> = (0..10_000).map(|index| disk.commit(log(index))).collect();
     for ticket in tickets.into_iter().rev() {
         ticket.await.unwrap();
     }
-    // A submitted batch is written before the folder is unlocked, even if the caller does not wait
-    // for the result.
+    // Dropping the `FileDisk` writes all submitted batches, even those that no caller is waiting
+    // for.
     drop(disk.commit(log(10_000)));
     drop(disk);
     let disk = FileDisk::open(&place.0, 0).unwrap();
@@ -88,13 +88,14 @@ async fn a_reserve_is_taken_given_up_and_taken_again() {
     assert!(lock(space).give_up_reserve());
     assert!(!lock(space).give_up_reserve(), "only once");
     assert!(!reserve.exists());
-    // There is free space again, so the next measurement creates the reserve file.
+    // The test has just deleted the `reserve` file. Calling `free_bytes` recreates the file as a
+    // side effect, if the disk has enough room.
     disk.free_bytes().unwrap();
     assert!(reserve.exists());
     disk.commit(row(1)).await.unwrap();
 }
 
-/// A simple state machine for tests: it stores the last command and the number of commands.
+/// A simple state machine for tests, which stores the last command and a count of all commands.
 #[derive(Clone, Default)]
 struct Counter(Arc<Mutex<(u64, Bytes)>>);
 
@@ -141,7 +142,7 @@ impl Machine for Counter {
 type Counters = Consensus<TokioRuntime, FileDisk, Counter>;
 
 async fn start(place: &Place) -> (Counters, Counter) {
-    // After a restart, old tasks can hold the lock of the folder for a moment.
+    // After a restart, tasks from the previous instance can briefly keep the data folder locked.
     let disk = loop {
         match FileDisk::open(&place.0, 0) {
             Err(StorageError::Locked { .. }) => tokio::time::sleep(Duration::from_millis(1)).await,
@@ -157,7 +158,7 @@ async fn start(place: &Place) -> (Counters, Counter) {
     (consensus, counter)
 }
 
-/// Proposes many commands at once, and waits for all replies.
+/// Proposes many commands concurrently, and waits for all replies.
 async fn propose(consensus: &Counters, numbers: Range<u64>) {
     let mut pending = VecDeque::new();
     for number in numbers {
@@ -181,7 +182,7 @@ async fn ten_thousand_proposals_outlive_an_abrupt_end() {
     let (consensus, counter) = start(&place).await;
     propose(&consensus, 0..10_000).await;
     assert_eq!(counter.0.lock().unwrap().0, 10_000);
-    // Stop the log without a shutdown, as if its process had crashed.
+    // Drop the Raft instance without shutting it down, to simulate a process crash.
     drop(consensus);
     drop(counter);
     let (consensus, counter) = start(&place).await;
@@ -190,8 +191,7 @@ async fn ten_thousand_proposals_outlive_an_abrupt_end() {
     consensus.shutdown().await;
 }
 
-/// The command for this measurement is
-/// `cargo test -p tern --release -- --ignored --nocapture measure`.
+/// Run this benchmark with `cargo test -p tern --release -- --ignored --nocapture measure`.
 #[ignore = "a measurement"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn measure_pipelined_proposals() {
@@ -210,8 +210,8 @@ async fn measure_pipelined_proposals() {
         propose(&consensus, number..number + 1).await;
     }
     eprintln!("{:?} for one alone", begin.elapsed() / 1_000);
-    // Copying an open storage file simulates a killed process. redb reads and checks the whole copy
-    // when it opens the file.
+    // Simulate a killed process by copying the storage file while it is open. The copy was not
+    // closed cleanly, so redb reads and verifies the entire file when opening it.
     let killed = Place::new("killed");
     fs::create_dir_all(&killed.0).unwrap();
     let bytes = fs::copy(place.0.join("tern.redb"), killed.0.join("tern.redb")).unwrap();

@@ -1,5 +1,5 @@
-//! Checks the files of a node: their owners and modes, the space and speed of their disk, and the
-//! dates of the certificates.
+//! Checks a node's files for `tern doctor`: ownership and permissions, free disk space and disk
+//! speed, and certificate validity dates.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
@@ -15,8 +15,8 @@ use crate::config::Config;
 use crate::disk::{amount, available, has_room_to_begin};
 use crate::doors::{self, Expiry, TlsFiles};
 
-/// The files in the data folder that only the owner may read, and whether the node refuses to start
-/// otherwise.
+/// The files in the data folder that must be readable only by their owner. The flag is true if a
+/// node refuses to start when that file's permissions are too open.
 const PRIVATE: [(&str, bool); 5] = [
     ("cluster.cookie", true),
     ("data.key", true),
@@ -24,19 +24,20 @@ const PRIVATE: [(&str, bool); 5] = [
     ("admin.password", false),
     ("tern.redb", false),
 ];
-/// Less free space than this gives a warning, in bytes. The event log alone can grow to this size.
+/// Free disk space below this number of bytes triggers a warning. The event log can grow to this
+/// size, not counting the node's other data.
 const ROOMY_BYTES: u64 = 1 << 30;
-/// A slower fsync gives a warning. After this time, a node stops waiting for the log to decide a
-/// frame.
+/// A median fsync time above this threshold triggers a warning. A node waits this long for the
+/// cluster to commit an uplink. After that, the node buffers the uplink on disk.
 const FSYNC_SLOW: Duration = Duration::from_millis(50);
-/// Maximum number of measured fsyncs.
+/// Maximum number of fsync calls in the disk speed test.
 const FSYNCS: usize = 9;
-/// No further fsync is measured after this time.
+/// Time limit for the fsync benchmark; no new fsync is started after this time.
 const MEASURE_MAX: Duration = Duration::from_secs(2);
-/// The type of the file system tmpfs, see statfs(2).
+/// The magic number that identifies a tmpfs file system; see statfs(2).
 const TMPFS: rustix::fs::FsWord = 0x0102_1994;
 
-/// Returns the data folder, or the existing folder in which a node would create it.
+/// Returns the data folder if it exists, or else its nearest existing ancestor.
 fn nearest(data: &Path) -> PathBuf {
     let data = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     data.ancestors().find(|folder| folder.exists()).unwrap_or(&data).to_owned()
@@ -44,7 +45,7 @@ fn nearest(data: &Path) -> PathBuf {
 
 /// Checks who owns the data folder and the secret files, and who else can read them.
 ///
-/// * `runs`: whether a node runs on the folder.
+/// * `runs`: `true` if a node is currently using the data folder.
 pub(super) fn rights(config: &Config, runs: bool) -> Vec<Finding> {
     let data = &config.serve.data;
     let mut findings = match fs::metadata(data) {
@@ -56,7 +57,8 @@ pub(super) fn rights(config: &Config, runs: bool) -> Vec<Finding> {
         Err(_) => vec![creatable(data)],
     };
     let key = config.tls.as_ref().map(|tls| &tls.files().key);
-    // A group may read the key, because Debian shares keys through the group ssl-cert.
+    // Allow the TLS private key to be group-readable, because Debian shares such keys through the
+    // Unix group `ssl-cert`.
     if let Some(key) = key.filter(|key| fs::metadata(key).is_ok_and(|key| key.mode() & 0o004 != 0))
     {
         let text = format!("every user may read {key} (tls.key)");
@@ -77,18 +79,21 @@ fn creatable(data: &Path) -> Finding {
     }
 }
 
-/// Checks a file of settings that contains a cookie or a password.
+/// Warns if a configuration file that contains a cluster cookie or a password is world-readable.
 pub(super) fn open_settings(path: &Path) -> Option<Finding> {
     let (mode, path) = (fs::metadata(path).ok()?.mode(), path.display());
     let text = format!("all users may read {path}, which has a cookie or a password");
     (mode & 0o004 != 0).then(|| Verdict::Warning.of("rights", text, format!("chmod o= {path}")))
 }
 
-/// Checks an existing data folder that belongs to the user id `owner`.
+/// Checks the ownership and permissions of the files in an existing data folder. `owner` is the uid
+/// of the folder's owner.
 fn within(data: &Path, owner: u32, runs: bool) -> Vec<Finding> {
     let (me, shown) = (rustix::process::geteuid().as_raw(), data.display());
     let mut findings = Vec::new();
-    // Root can look at the folder of a service.
+    // A node refuses a data folder that another user owns. However, root can run `tern doctor` to
+    // inspect a node that is running as another user. If root is inspecting a running node, skip
+    // the check of the data folder's owner.
     if owner != me && !(me == 0 && runs) {
         findings.push(Verdict::failure_if(me != 0).of(
             "rights",
@@ -116,7 +121,7 @@ fn within(data: &Path, owner: u32, runs: bool) -> Vec<Finding> {
     findings
 }
 
-/// Checks the free space and the speed of the disk with the data folder.
+/// Checks the free space and the speed of the disk that holds the data folder.
 pub(super) fn disk(config: &Config) -> [Finding; 2] {
     let folder = nearest(&config.serve.data);
     [space(config, &folder), speed(&folder)]
@@ -168,13 +173,13 @@ fn speed(folder: &Path) -> Finding {
     }
 }
 
-/// Opens a file without a name, which vanishes even if this process is killed.
+/// Opens an unnamed temporary file, which is cleaned up even if this process is killed.
 fn scratch(folder: &Path) -> io::Result<File> {
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
     if let Ok(file) = rustix::fs::open(folder, flags, Mode::RUSR | Mode::WUSR) {
         return Ok(file.into());
     }
-    // Some file systems, such as NFS, have no files without a name.
+    // Some file systems, such as NFS, do not support `O_TMPFILE`.
     let path = folder.join(format!(".doctor-{}", std::process::id()));
     let file = File::create_new(&path)?;
     fs::remove_file(path).map(|()| file)
@@ -192,7 +197,8 @@ fn median_fsync(mut file: File) -> io::Result<Duration> {
     Ok(times[times.len() / 2])
 }
 
-/// Checks the dates of the node's certificate, of its chain, and of the authorities for clients.
+/// Checks that all configured certificates are within their validity period. The check covers the
+/// node's certificate, its chain, and the CA certificates for verifying clients.
 pub(super) fn certificates(files: &TlsFiles) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (setting, path) in
@@ -204,7 +210,8 @@ pub(super) fn certificates(files: &TlsFiles) -> Vec<Finding> {
             let name = doors::common_name(one).unwrap_or_else(|| format!("number {}", index + 1));
             let text = format!("{name} in {path} ({setting}) {expiry}");
             let renew = "renew it; a running node takes the new file by itself";
-            // Clients can do without an outdated link of the chain if they know a newer one.
+            // An expired CA certificate is only a warning, because clients might use a renewed
+            // version of that certificate instead.
             let bad = Verdict::failure_if(is_own);
             findings.push(match expiry {
                 Expiry::Valid(_) if !is_own => continue,

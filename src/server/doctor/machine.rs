@@ -1,4 +1,5 @@
-//! Checks what the kernel grants a node: open files, the buffer for datagrams, and ports.
+//! Checks the kernel resources that a node needs: file descriptors, the UDP receive buffer, and
+//! ports.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -11,14 +12,17 @@ use crate::config::Config;
 use crate::ports::{holder, ports_of};
 use crate::world::UDP_BUFFER_BYTES;
 
-/// Open files that a node needs beside its clients: for other nodes, listeners and the storage.
+/// Number of file descriptors that a node needs for peer connections, listeners and storage. Client
+/// connections are counted separately.
 const OWN_FILES: u64 = 256;
 
-/// Compares the limit of open files with the configured numbers of connections.
+/// Checks that the limit on open files is high enough for the configured maximum number of
+/// connections.
 pub(super) fn open_files(config: &Config, node: Option<&Node>) -> Finding {
     let clients = config.serve.connections_max.saturating_add(config.http_connections_max);
     let needed = (clients as u64).saturating_add(OWN_FILES);
-    // A starting node raises its limit to the maximum.
+    // Use the hard limit on open files, because a node raises its soft limit to the hard limit at
+    // startup.
     let own = || rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
     let (whose, limit) = match node.and_then(|node| file_limit_of(node.pid?)) {
         Some(limit) => ("the running node", limit),
@@ -41,11 +45,12 @@ fn file_limit_of(pid: u32) -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-/// Asks for a receive buffer as the node does. Some containers cannot read `net.core.rmem_max`.
+/// Checks whether the kernel grants a UDP receive buffer as large as a node needs, by requesting
+/// one on a test socket. Reading `net.core.rmem_max` instead would not work in some containers.
 pub(super) fn udp_buffer() -> Finding {
     let granted = Socket::new(Domain::IPV4, Type::DGRAM, None).and_then(|socket| {
         socket.set_recv_buffer_size(UDP_BUFFER_BYTES)?;
-        // Linux reports twice the granted size, see socket(7).
+        // Linux reports twice the buffer size that it granted; see socket(7).
         Ok(socket.recv_buffer_size()? / 2)
     });
     let advice = format!(
@@ -65,9 +70,9 @@ pub(super) fn udp_buffer() -> Finding {
     }
 }
 
-/// Checks that each port of the settings is free, or belongs to the running node.
+/// Checks that each configured port is either free or held by the running node.
 ///
-/// * Returns the findings, and the port for other nodes if it is known.
+/// * Returns the check results, and the node's peer port if that port is known.
 pub(super) fn ports(config: &Config, node: Option<&Node>) -> (Vec<Finding>, Option<u16>) {
     let own = |what| node.map_or(Some(Vec::new()), |node| ports_of(node.pid?, what));
     let (Some(own_udp), Some(own_tcp)) = (own("udp"), own("tcp")) else {
@@ -78,7 +83,10 @@ pub(super) fn ports(config: &Config, node: Option<&Node>) -> (Vec<Finding>, Opti
     let serve = &config.serve;
     let mut findings = Vec::new();
     for address in &serve.gateways {
-        // A forming node may bind this port at any moment, and would fail if a test held it.
+        // A running node might not have bound its gateway port yet, because the node is still
+        // waiting to form a cluster. `tern doctor` must then skip its usual check of binding the
+        // port. If the node tried to bind the port while `tern doctor` was holding it, the node
+        // would fail.
         let is_spared = node.is_some() && holder("udp", *address).is_none();
         let tried = || if is_spared { Ok(()) } else { bind("udp", *address) };
         findings.push(port("listen.gateways", "udp", *address, &own_udp, tried));
@@ -96,7 +104,9 @@ pub(super) fn ports(config: &Config, node: Option<&Node>) -> (Vec<Finding>, Opti
     (findings, peers.map(SocketAddr::port).filter(|port| *port != 0))
 }
 
-/// Binds a socket and closes it again. A TCP socket that does not listen hinders no other one.
+/// Tests whether an address can be bound, and closes the socket immediately. A TCP test socket sets
+/// `SO_REUSEADDR` and never listens, so the test does not prevent another process from binding the
+/// port.
 fn bind(what: &str, address: SocketAddr) -> io::Result<()> {
     let kind = if what == "udp" { Type::DGRAM } else { Type::STREAM };
     let socket = Socket::new(Domain::for_address(address), kind, None)?;
@@ -104,7 +114,7 @@ fn bind(what: &str, address: SocketAddr) -> io::Result<()> {
     socket.bind(&address.into())
 }
 
-/// * `own`: the ports of the running node.
+/// * `own`: the ports that the running node has bound.
 fn port(
     setting: &str,
     what: &str,

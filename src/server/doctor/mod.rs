@@ -1,8 +1,8 @@
-//! The checks of `tern doctor`: what goes wrong in practice on the machine of a node, and between
-//! it and the other nodes.
+//! Implements the checks of `tern doctor`. The checks detect common problems on a node's machine
+//! and in the node's connections to its peers.
 //!
-//! The checks change nothing, and work with or without a running node. They contact only the
-//! addresses that the settings or the running node name.
+//! The checks do not modify anything, and they work whether or not a node is running. The checks
+//! contact only addresses that appear in the settings or are reported by the running node.
 
 mod files;
 mod machine;
@@ -15,38 +15,39 @@ use serde::Serialize;
 use self::node::Node;
 use crate::config::Config;
 
-/// The result of one check, from good to bad.
+/// The outcome of one check. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Verdict {
     Ok,
-    /// The check was not possible.
+    /// The check could not be performed.
     Skipped,
-    /// The node works, but may suffer.
+    /// The node can run, but might experience problems.
     Warning,
-    /// The node does not start, or does not work rightly with the others.
+    /// The node cannot start, or cannot work correctly with the other nodes.
     Failure,
 }
 
-/// One line of the report.
+/// One entry in the `tern doctor` report.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Finding {
-    /// The kind of check, as docs/doctor.md lists them.
+    /// The name of the check, as listed in docs/doctor.md.
     pub(crate) check: &'static str,
     pub(crate) verdict: Verdict,
-    /// What the check has seen.
+    /// A description of what the check found.
     pub(crate) text: String,
-    /// What to do; `None` if all is well.
+    /// Advice on how to fix the problem; `None` if there is no problem.
     pub(crate) advice: Option<String>,
 }
 
 impl Verdict {
-    /// Returns a failure if the problem stops the node now, and a warning otherwise.
+    /// Returns `Failure` if the argument is true, and `Warning` otherwise. Pass true for a problem
+    /// that prevents the node from working.
     const fn failure_if(stops: bool) -> Self {
         if stops { Self::Failure } else { Self::Warning }
     }
 
-    /// Makes a finding with this verdict.
+    /// Creates a report entry with this verdict.
     pub(crate) fn of(
         self,
         check: &'static str,
@@ -63,14 +64,17 @@ const fn ok(check: &'static str, text: String) -> Finding {
 
 /// Runs all checks.
 ///
-/// * `no_region`: the error of `tern serve` if the settings name no region. `config` then contains
-///   any region.
-/// * Errors: the process cannot create a runtime.
+/// * `no_region`: the error message that `tern serve` would print about a missing `region` setting,
+///   or `None` if a region is set. If no region is specified, `config` contains a placeholder
+///   region.
+/// * Errors: the tokio runtime cannot be created.
 pub(crate) fn examine(config: &Config, no_region: Option<String>) -> std::io::Result<Vec<Finding>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (node, state) = Node::find(&runtime, &config.serve.data);
     if node.is_none() && state.verdict == Verdict::Failure {
-        // The other checks would take the ports of an unseen node for those of a stranger.
+        // The user who runs `tern doctor` cannot open the data folder, so there is no way to tell
+        // whether a node is running. Skip the remaining checks. The port check could mistake a
+        // running node for another program that occupies the node's ports.
         return Ok(vec![state]);
     }
     let node = node.as_ref();
@@ -96,7 +100,8 @@ pub(crate) fn examine(config: &Config, no_region: Option<String>) -> std::io::Re
     };
     findings.extend(ports);
     findings.extend(runtime.block_on(peers::examine(config, node, peer_port)));
-    // A name server that does not answer blocks a thread for a long time.
+    // Do not wait for the runtime's threads, because a lookup on an unresponsive name server can
+    // block a thread for a long time.
     runtime.shutdown_background();
     Ok(findings)
 }
@@ -110,7 +115,9 @@ fn settings(runs: bool, differs: bool, no_region: Option<String>) -> Finding {
             "the running node has other ports or another cluster.name than these settings".into(),
             format!("{SAME_SETTINGS}; changed settings need a restart of the node"),
         ),
-        // A running node has got its region in another way, such as `--region`.
+        // A missing `region` setting is not a problem if the node is already running. Every running
+        // node has a region, so this node's region must have been given elsewhere, for example with
+        // `--region`.
         Some(error) if !runs => Verdict::Failure.of("settings", "no region is set".into(), error),
         Some(_) | None => ok("settings", "all values can be used".to_owned()),
     }

@@ -1,4 +1,4 @@
-//! Asks the node that runs on the data folder what it knows, over its local socket.
+//! Queries the status of the running node through the Unix socket in its data folder.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -14,20 +14,22 @@ use crate::cli::client::{Client, Place, SOCKET};
 use crate::config::Config;
 use crate::ports::ports_of;
 
-/// Time limit for each answer of the node. A node without a quorum needs some seconds.
+/// Timeout for each request to the node. A node that has lost its quorum can take several seconds
+/// to respond.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A running node. A node that is still forming knows neither itself nor a cluster.
+/// The information that `tern doctor` has collected from a running node. The `info` and `cluster`
+/// fields are `None` while the node has not yet founded or joined a cluster.
 #[derive(Debug, Default)]
 pub(super) struct Node {
-    /// Process id; `None` if the process belongs to another container.
+    /// The node's process id; `None` if the node runs in another container.
     pub(super) pid: Option<u32>,
     pub(super) info: Option<NodeInfo>,
     pub(super) cluster: Option<ClusterInfo>,
     pub(super) discovery: Option<Discovery>,
 }
 
-/// What the checks need of the answer to `GET /api/v1/discovery`.
+/// The fields of the `GET /api/v1/discovery` response that the checks use.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Discovery {
@@ -38,7 +40,7 @@ pub(super) struct Discovery {
     advice: Vec<String>,
 }
 
-/// An address that discovery has found.
+/// A peer address that the node has discovered.
 #[derive(Debug, Deserialize)]
 pub(super) struct Attempt {
     pub(super) address: String,
@@ -49,8 +51,9 @@ fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Option<T> {
 }
 
 impl Node {
-    /// Returns the node that runs on the folder `data`, and the finding about its state. A failure
-    /// without a node means that this user may not open the folder.
+    /// Looks for a running node that uses the data folder `data`. Returns the running node if one
+    /// was found, and a status entry for the `tern doctor` report. If the current user has no
+    /// permission to open the data folder, returns `None` and reports a failed check.
     pub(super) fn find(runtime: &Runtime, data: &Path) -> (Option<Self>, Finding) {
         let (socket, shown) = (data.join(SOCKET), data.display());
         let pid = match runtime.block_on(tokio::net::UnixStream::connect(&socket)) {
@@ -82,11 +85,14 @@ impl Node {
         (Some(node), state(&health, data))
     }
 
-    /// Whether this node was evidently started with other settings than `config`.
+    /// Returns true if the running node's settings differ from `config`. Returns false if the
+    /// running node's settings cannot be determined.
     pub(super) fn has_other_settings(&self, config: &Config) -> bool {
         let serve = &config.serve;
         let Some(NodeInfo { listen, cluster_name, .. }) = &self.info else {
-            // A forming node has opened its port for HTTP already.
+            // The node's API did not return the node's settings. As a fallback, check whether the
+            // node's process listens on the configured HTTP port. A node opens its HTTP port even
+            // before it founds or joins a cluster.
             let own = self.pid.and_then(|pid| ports_of(pid, "tcp"));
             return serve.http.port() != 0
                 && own.is_some_and(|own| !own.contains(&serve.http.port()));
@@ -97,7 +103,8 @@ impl Node {
             || (!cluster_name.is_empty() && *cluster_name != serve.cluster_name)
     }
 
-    /// Returns what the node says about its discovery; nothing if it has none.
+    /// Checks the status of the node's peer discovery. The returned list has one entry, or is empty
+    /// if the node reported nothing about discovery.
     pub(super) fn discovery(&self) -> Vec<Finding> {
         let Some(Discovery { kind, enabled, error, attempts, advice }) = &self.discovery else {
             return Vec::new();
@@ -108,7 +115,8 @@ impl Node {
         };
         let advice = Some(advice.join("\n")).filter(|advice| !advice.is_empty());
         let verdict = match error {
-            // A member needs no discovery to go on.
+            // If the node is already a cluster member, treat a discovery error as a warning,
+            // because a member can keep running without discovery.
             Some(_) => Verdict::failure_if(self.cluster.is_none()),
             None if advice.is_some() => Verdict::Warning,
             None => Verdict::Ok,

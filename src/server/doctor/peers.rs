@@ -1,5 +1,6 @@
-//! Checks this node's name, and the nodes that the settings, the member list and discovery name:
-//! their names, ports, cookies, clusters and clocks.
+//! Checks this node's advertised address, and probes the other nodes. Their addresses come from the
+//! settings, the cluster's member list and peer discovery. The probes check name resolution, ports,
+//! cluster cookies, cluster identity and clock skew.
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
@@ -19,16 +20,18 @@ use crate::config::Config;
 use crate::run::cookie_key;
 use crate::world::RealWorld;
 
-/// Maximum number of visited addresses. Discovery can return any number.
+/// Maximum number of peer addresses that `tern doctor` probes. A limit is needed because discovery
+/// can return arbitrarily many addresses.
 const TARGETS_MAX: usize = 64;
-/// Longest file with a cookie that is read, in bytes.
+/// Maximum number of bytes to read from the cluster cookie file.
 const COOKIE_BYTES_MAX: u64 = 64 << 10;
 
-/// Where the doctor has learnt an address.
+/// Says why `tern doctor` probes an address, for example because it is a seed or belongs to a
+/// cluster member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Role {
     Own,
-    /// A member with this name.
+    /// The address belongs to the cluster member with the given name.
     Member(String),
     Seed,
     Join,
@@ -38,7 +41,8 @@ enum Role {
 struct Target {
     role: Role,
     address: String,
-    /// Whether the node needs this address. A member needs only the other members.
+    /// Whether the node must be able to reach this address in order to work. A node that is already
+    /// a cluster member needs to reach only the other members, not seeds or discovered addresses.
     is_needed: bool,
 }
 
@@ -55,7 +59,8 @@ impl std::fmt::Display for Target {
     }
 }
 
-/// * `port`: the port at which this node listens or would listen for other nodes, if it is known.
+/// * `port`: this node's peer port, if known. If the node is not running, this is the port that it
+///   would use.
 pub(super) async fn examine(
     config: &Config,
     node: Option<&Node>,
@@ -82,7 +87,9 @@ pub(super) async fn examine(
     };
     let outcomes = join_all(targets.iter().map(|one| visit(&world, &one.address, key.as_ref())));
     let mut visits: Vec<(&Target, Outcome)> = targets.iter().zip(outcomes.await).collect();
-    // cluster.join without a port stands for two ports, of which one is enough.
+    // If `cluster.join` specifies no port, `tern doctor` tries two ports: the default port, and the
+    // default port plus `port_offset`. One working port is enough, so if any `cluster.join` probe
+    // succeeded, discard the ones that failed.
     if visits
         .iter()
         .any(|(one, seen)| one.role == Role::Join && matches!(seen, Outcome::Greeted(_)))
@@ -96,7 +103,10 @@ pub(super) async fn examine(
         let advice =
             format!("{SAME_SETTINGS}; after a rotation, put the new cookie into the setting");
         no_cookie = Some(Verdict::Warning.of("cookie", text, advice));
-        // The doctor's cookie says nothing about that of the node.
+        // The local node rejected the cluster cookie that `tern doctor` used in its handshake.
+        // `tern doctor` itself might be using the wrong cookie, while all the nodes share the right
+        // one. If other nodes reject the cookie too, that does not prove they are misconfigured, so
+        // do not report a problem.
         for (_, seen) in &mut visits {
             if matches!(seen, Outcome::Rebuffed(Rebuff::Cookie)) {
                 *seen = Outcome::Open;
@@ -114,7 +124,7 @@ pub(super) async fn examine(
     findings
 }
 
-/// Returns the address that this node would announce.
+/// Returns the address that this node would advertise to other nodes.
 fn own_address(config: &Config, port: Option<u16>) -> String {
     let text = &config.serve.cluster.address;
     let host = text.strip_suffix(":0").unwrap_or(text);
@@ -126,7 +136,7 @@ fn own_address(config: &Config, port: Option<u16>) -> String {
     }
 }
 
-/// Lists the addresses of other nodes, each one once.
+/// Lists the addresses of other nodes, without duplicates.
 fn others(config: &Config, node: Option<&Node>) -> Vec<Target> {
     let cluster = node.and_then(|node| node.cluster.as_ref());
     let members = cluster.iter().flat_map(|cluster| &cluster.members);
@@ -151,7 +161,7 @@ fn others(config: &Config, node: Option<&Node>) -> Vec<Target> {
     all.into_iter().take(TARGETS_MAX).map(target).collect()
 }
 
-/// Checks the address at which the other nodes must reach this one.
+/// Checks that this node's advertised address resolves to an IP address that other nodes can use.
 async fn own_name(world: &RealWorld, own: &str, others: &[Target], is_alone: bool) -> Finding {
     let advice = "other nodes must reach this one there: write a name or an address that they \
                   know into node.name (n1@10.0.0.1) or cluster.address";
@@ -176,9 +186,10 @@ async fn own_name(world: &RealWorld, own: &str, others: &[Target], is_alone: boo
     ok("name", text)
 }
 
-/// Returns the cookie of the settings or of the data folder.
+/// Returns the cluster cookie from the settings, or else from the data folder.
 ///
-/// * Errors: the finding that says why there is none.
+/// * Errors: no usable cluster cookie (the nodes' shared secret) was found. The returned `Finding`
+///   explains why.
 fn cookie(config: &Config, runs: bool) -> Result<Zeroizing<String>, Finding> {
     let serve = &config.serve;
     if let Some(cookie) = &serve.cluster.cookie {
@@ -212,9 +223,9 @@ fn cookie(config: &Config, runs: bool) -> Result<Zeroizing<String>, Finding> {
     }
 }
 
-/// Describes how far the visit of one address has come.
+/// Converts the outcome of probing one peer address into a report entry.
 ///
-/// * `runs`: whether this node runs.
+/// * `runs`: `true` if a node is running on this machine.
 fn reach(target: &Target, outcome: &Outcome, runs: bool) -> Finding {
     let (host, port) = target.address.rsplit_once(':').unwrap_or((&target.address, ""));
     let bad = Verdict::failure_if(target.is_needed);
@@ -235,7 +246,9 @@ fn reach(target: &Target, outcome: &Outcome, runs: bool) -> Finding {
                 ),
             )
         }
-        // Before the first start, the other seeds usually do not run either.
+        // An operator might run `tern doctor` while setting up a cluster, before starting any node.
+        // During setup, it is normal for the seed nodes to be down. A refused connection to a seed
+        // node is therefore only a warning, unless the local node is already running.
         Outcome::Refused => {
             Verdict::failure_if(target.is_needed && (runs || target.role != Role::Seed)).of(
                 "peer",
@@ -265,7 +278,7 @@ fn reach(target: &Target, outcome: &Outcome, runs: bool) -> Finding {
     }
 }
 
-/// Returns a finding if the nodes that have answered belong to several clusters.
+/// Reports a problem if the nodes that responded belong to different clusters.
 fn clusters(greeted: &[(&Target, &Greeted)]) -> Option<Finding> {
     let mut members = greeted.iter().filter(|(_, one)| one.cluster.is_some());
     let (_, first) = members.next()?;

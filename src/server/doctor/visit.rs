@@ -1,4 +1,5 @@
-//! Goes the way of a node to one address: resolves the name, connects, and greets.
+//! Probes a peer address by following the same steps as a node: resolve the name, connect, and
+//! perform the handshake.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -12,21 +13,26 @@ use tokio::time::timeout;
 
 use crate::world::RealWorld;
 
-/// Time limit for each step. A node gives up after about the same time.
+/// Timeout for each step of a probe: name resolution, connecting and the handshake. This value
+/// roughly matches the timeout that a node uses when it connects to a peer.
 pub(super) const STEP_MAX: Duration = Duration::from_secs(3);
-/// Maximum number of IP addresses of one name that are tried.
+/// Maximum number of IP addresses to try for one host name.
 const PLACES_MAX: usize = 8;
 
-/// How far a visit has come, from the least to the most.
+/// The outcome of probing a peer address. The variants are ordered by how far the probe got, from a
+/// failed name lookup to a completed handshake.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// The name has no address, for this reason.
+    /// The host name could not be resolved; the string gives the reason.
     Unresolved(String),
-    /// The connection got no answer; with the error of the network, if there was one.
+    /// The connection attempt got no response. Contains the network error, or `None` if the attempt
+    /// timed out.
     Silent(Option<String>),
-    /// The machine says that nothing listens at the port.
+    /// The remote machine refused the connection, which indicates that nothing is listening on the
+    /// port.
     Refused,
-    /// The port is open. Without a cookie, nothing more can be learnt.
+    /// The port is open. The handshake was not tested, because `tern doctor` has no usable cluster
+    /// cookie.
     Open,
     Rebuffed(Rebuff),
     Greeted(Greeted),
@@ -44,9 +50,9 @@ impl Outcome {
     }
 }
 
-/// Returns the IP addresses of `host:port`, at least one.
+/// Resolves `host:port` to a non-empty list of socket addresses.
 ///
-/// * Errors: the reason why there is none.
+/// * Errors: a message that explains why name resolution failed.
 pub(super) async fn resolve(world: &RealWorld, address: &str) -> Result<Vec<SocketAddr>, String> {
     match timeout(STEP_MAX, world.resolve(address)).await {
         Ok(Ok(places)) if places.is_empty() => {
@@ -58,8 +64,8 @@ pub(super) async fn resolve(world: &RealWorld, address: &str) -> Result<Vec<Sock
     }
 }
 
-/// Visits all IP addresses of `address`, and returns the best outcome, because one is enough for a
-/// node.
+/// Probes every IP address that `address` resolves to. Returns the best outcome, because a peer is
+/// reachable if any one of its IP addresses works.
 pub(super) async fn visit(world: &RealWorld, address: &str, cookie: Option<&CookieKey>) -> Outcome {
     let places = match resolve(world, address).await {
         Ok(places) => places,

@@ -1,4 +1,5 @@
-//! A TCP connection as a stream of bytes, with or without TLS and WebSocket around them.
+//! Presents a TCP connection as a byte stream, whether the connection is plain or uses TLS or
+//! WebSocket.
 
 use std::io;
 
@@ -19,7 +20,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin + core::fmt::Debug> Io for T {}
 
 type Socket = WebSocketStream<Box<dyn Io>>;
 
-/// The outermost protocol of a connection or of one of its halves.
+/// A connection, or its read or write half, tagged with the topmost protocol in use: plain TCP, TLS
+/// or WebSocket.
 #[derive(Debug)]
 pub(super) enum Layers<P, T, W> {
     Plain(P),
@@ -68,11 +70,12 @@ impl Stream for TcpConnection {
     }
 }
 
-/// The incoming messages of a WebSocket. An MQTT packet can span several of them.
+/// Reads the incoming messages of a WebSocket connection as a byte stream. One MQTT packet can span
+/// several WebSocket messages.
 #[derive(Debug)]
 struct Messages {
     messages: SplitStream<Socket>,
-    /// The unread bytes of the last message.
+    /// The unread bytes of the most recent WebSocket message.
     rest: Bytes,
 }
 
@@ -82,7 +85,8 @@ impl Messages {
             match self.messages.next().await.transpose().map_err(io::Error::other)? {
                 Some(Message::Binary(bytes)) => self.rest = bytes,
                 Some(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {}
-                // MQTT 5.0 §6 forbids text.
+                // A WebSocket text message also ends the connection, because MQTT 5.0 §6 allows
+                // only binary data frames.
                 Some(Message::Text(_) | Message::Close(_)) | None => return Ok(0),
             }
         }
@@ -92,7 +96,7 @@ impl Messages {
     }
 }
 
-/// The receiving half of a TCP connection.
+/// The read half of a TCP connection.
 #[derive(Debug)]
 pub struct TcpReader(Layers<OwnedReadHalf, ReadHalf<Box<dyn Io>>, Box<Messages>>);
 
@@ -106,7 +110,8 @@ impl Reader for TcpReader {
     }
 }
 
-/// Reads through a buffer on the stack, so that a silent connection holds no memory.
+/// Reads through a buffer on the stack, so that an idle connection does not keep a read buffer
+/// allocated.
 fn read_now(
     reader: &mut (impl AsyncRead + Unpin + Send),
     buffer: &mut BytesMut,
@@ -125,7 +130,7 @@ fn read_now(
 
 type Sink = Box<SplitSink<Socket, Message>>;
 
-/// The sending half of a TCP connection.
+/// The write half of a TCP connection.
 #[derive(Debug)]
 pub struct TcpWriter(Layers<OwnedWriteHalf, WriteHalf<Box<dyn Io>>, Sink>);
 

@@ -1,16 +1,17 @@
-//! Decides whether a certificate is valid now, and whether its renewal is overdue.
+//! Determines whether a certificate is currently valid, and whether it is overdue for renewal.
 
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 
 use crate::trust::{date, validity};
 
-/// A certificate is near its end for at most this many seconds: 14 days.
+/// The maximum advance warning for an expiring certificate is 14 days. The value is in seconds.
 const NEAR_S_MAX: u64 = 14 * 86_400;
 
-/// The state of a certificate, with the time that an operator must know.
+/// A certificate's validity status. Each variant contains the certificate's expiry time, except
+/// `Early`, which contains the time at which the certificate becomes valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Expiry {
-    /// The certificate is valid only from this time on.
+    /// The certificate is not valid yet; it becomes valid at the given time.
     Early(UnixTime),
     Valid(UnixTime),
     Near(UnixTime),
@@ -18,14 +19,16 @@ pub(crate) enum Expiry {
 }
 
 impl Expiry {
-    /// Judges a certificate by this machine's clock; `None` if the bytes are no certificate.
+    /// Returns a certificate's validity status according to this machine's clock, or `None` if the
+    /// certificate cannot be parsed.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         validity(certificate).map(|(begin, end)| Self::at(UnixTime::now(), begin, end))
     }
 
     fn at(now: UnixTime, begin: UnixTime, end: UnixTime) -> Self {
-        // ACME clients renew when a third of the lifetime is left. A short-lived certificate is
-        // thus late only when a sixth is left.
+        // ACME clients renew a certificate when a third of its lifetime remains. To avoid false
+        // alarms, report a short-lived certificate as expiring soon only when less than a sixth of
+        // its lifetime remains.
         let near = NEAR_S_MAX.min(end.as_secs().saturating_sub(begin.as_secs()) / 6);
         match end.as_secs().checked_sub(now.as_secs()) {
             None => Self::Expired(end),

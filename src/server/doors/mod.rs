@@ -1,8 +1,9 @@
-//! The kinds of listeners for MQTT clients: plain TCP, TLS, WebSocket, and WebSocket over TLS.
-//! The listener for HTTPS uses the same certificates.
+//! The kinds of listeners for MQTT clients: plain TCP, TLS, WebSocket, and WebSocket over TLS. The
+//! HTTPS listener uses the same certificates as the MQTT listeners.
 //!
-//! Each handshake runs in a task of its own, so a slow client delays no other. The node sees only
-//! the bytes inside a finished connection. Sources: MQTT 5.0 §6, RFC 6455.
+//! Each handshake runs in its own task, so a slow client does not delay other clients. The listener
+//! completes the TLS and WebSocket handshakes before handing a connection to the node. The node
+//! then sees a plain stream of MQTT bytes. Sources: MQTT 5.0 §6, RFC 6455.
 
 mod connection;
 mod expiry;
@@ -30,14 +31,15 @@ pub(crate) use self::tls::{
     BadFile, Failures, NOT_TLS, TlsFiles, begins_with_tls, ciphers, common_name,
 };
 
-/// Time limit for the handshakes of TLS and WebSocket together.
+/// Combined timeout for the TLS and WebSocket handshakes of a connection.
 pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// Maximum number of unfinished handshakes of one listener. Further clients wait.
+/// Maximum number of handshakes in progress on one listener. When the limit is reached, the
+/// listener accepts no new connections until a handshake finishes.
 const HANDSHAKES_MAX: usize = 1_024;
 /// Maximum size of a WebSocket message in bytes: twice the largest MQTT packet.
 const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
-/// The protocols between TCP and MQTT on one listener.
+/// Selects whether an MQTT listener uses TLS, WebSocket, or both. The default is plain TCP.
 #[derive(Clone, Debug, Default)]
 pub struct Wrapping {
     /// The certificates, if the listener speaks TLS.
@@ -46,10 +48,10 @@ pub struct Wrapping {
     pub websocket: bool,
 }
 
-/// A listener for MQTT clients beside the plain one.
+/// An additional MQTT listener, which uses TLS, WebSocket or both instead of plain TCP.
 #[derive(Clone, Debug)]
 pub struct Door {
-    /// Name of the setting that contains the address, like `listen.mqtt_ws`.
+    /// Name of the setting that contains the listener's address, such as `listen.mqtt_ws`.
     pub setting: &'static str,
     /// TCP address of the listener.
     pub address: SocketAddr,
@@ -57,14 +59,15 @@ pub struct Door {
     pub wrapping: Wrapping,
 }
 
-/// The settings of the MQTT broker that are off by default.
+/// Optional MQTT broker features. All of them are disabled by default.
 #[derive(Clone, Debug, Default)]
 pub struct MqttOptions {
-    /// The further listeners. They have the indexes from 1 on, because the plain listener has 0.
+    /// The MQTT listeners that use TLS or WebSocket. Listener index 0 is the plain TCP listener, so
+    /// the first entry in this list has listener index 1.
     pub doors: Vec<Door>,
     /// Indexes of the listeners that accept clients without a user name.
     pub anonymous: Vec<u8>,
-    /// Longest keep-alive of an MQTT 5 client, in seconds.
+    /// Maximum keep-alive interval for MQTT 5 clients, in seconds.
     pub keep_alive_max_s: Option<u16>,
     /// Whether `routing.mode` is `ring`.
     pub divides_routes: bool,
@@ -146,7 +149,8 @@ impl Wrapping {
     }
 }
 
-/// Answers the request for a WebSocket. Clients that were written for Mosquitto use the path `/`.
+/// Responds to a WebSocket upgrade request. Accepts the path `/` as well as `/mqtt`, because
+/// clients written for Mosquitto use `/`.
 #[expect(clippy::result_large_err, reason = "the library prescribes this type")]
 fn upgrade(request: &Request, mut response: Response) -> Result<Response, ErrorResponse> {
     if !matches!(request.uri().path(), "/mqtt" | "/mqtt/" | "/") {

@@ -1,14 +1,15 @@
-//! Reads certificates and keys from PEM files (RFC 7468), as editors and other systems save them.
+//! Reads certificates and keys from PEM files (RFC 7468), tolerating the formatting that editors
+//! and other systems introduce.
 
 use std::io::Read as _;
 
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-/// Longest PEM file, in bytes.
+/// Size limit for a PEM file, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Returns the text of a file without spaces around its lines.
+/// Reads a PEM file as text, and trims leading and trailing whitespace from each line.
 pub(super) fn pem_text(path: &str) -> Result<String, String> {
     if path.is_empty() {
         return Err("a listener with TLS needs this PEM file".to_owned());
@@ -25,7 +26,7 @@ pub(super) fn pem_text(path: &str) -> Result<String, String> {
     Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
 }
 
-/// Reads all certificates of a PEM file, at least one.
+/// Reads all certificates from a PEM file, and fails if the file contains none.
 pub(crate) fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let all: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(pem_text(path)?.as_bytes()).collect();

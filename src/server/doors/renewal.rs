@@ -1,7 +1,8 @@
-//! Watches the PEM files of the listeners, and takes new ones without a restart.
+//! Watches the listeners' PEM files, and reloads changed files without a restart.
 //!
-//! The watcher compares what the files contain. It uses neither their times nor inotify, because
-//! certbot and Kubernetes replace symbolic links, and leave the old files as they are.
+//! The watcher detects a change by comparing file contents. When Certbot or Kubernetes renews a
+//! certificate, it replaces symbolic links and does not modify the old files. A watcher based on
+//! modification times or inotify could miss the replacement of a symbolic link.
 
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use super::expiry::Expiry;
 use super::pem::pem_text;
 use super::tls::{BadFile, Tls, TlsFiles};
 
-/// Time between two looks at the files.
+/// Interval at which the PEM files are polled for changes.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// A hash of each file; `None` for a file that cannot be read.
+/// A hash of each PEM file, or `None` for a file that cannot be read.
 type Contents = [Option<[u8; 32]>; 3];
 
 fn contents(files: &TlsFiles) -> Contents {
@@ -24,22 +25,23 @@ fn contents(files: &TlsFiles) -> Contents {
 
 struct Watcher {
     tls: Tls,
-    /// What the files contained at the last look.
+    /// Hashes of the PEM files from the most recent poll.
     seen: Contents,
-    /// What the files contained at the last attempt to use them.
+    /// Hashes of the PEM files from the most recent attempt to load them.
     tried: Contents,
-    /// The state of the certificate at the last look.
+    /// Expiry status of the server's certificate at the most recent poll.
     expiry: Option<Expiry>,
 }
 
 impl Tls {
-    /// Starts a thread that takes renewed files until the process ends. Files on a network disk can
-    /// block a read for a long time, so no task of the node reads them.
+    /// Starts a thread that reloads the PEM files whenever they change. The thread runs until the
+    /// process exits. The files are read in a dedicated thread rather than an async task, because a
+    /// read from a network file system can block for a long time.
     ///
     /// * Errors: the thread cannot be started.
     pub(crate) fn watch(&self) -> std::io::Result<()> {
         let seen = contents(self.files());
-        // The files may have changed since the settings were read.
+        // The PEM files might have changed after the settings were read.
         let is_current = self.reload().is_ok();
         let tried = if is_current { seen } else { Contents::default() };
         let mut watcher = Watcher { tls: self.clone(), seen, tried, expiry: None };
@@ -56,7 +58,8 @@ impl Tls {
 impl Watcher {
     fn look(&mut self) {
         let now = contents(self.tls.files());
-        // A renewal writes several files, so wait until two looks in a row agree.
+        // A certificate renewal writes several files, so reload only after two consecutive polls
+        // have found the same contents.
         let is_settled = std::mem::replace(&mut self.seen, now) == now;
         if is_settled && std::mem::replace(&mut self.tried, now) != now {
             match self.tls.reload() {

@@ -1,5 +1,5 @@
-//! The server's side of TLS 1.2 and 1.3, for HTTPS and MQTT. All listeners share one [`Tls`], whose
-//! certificates can be replaced while they run.
+//! Server-side TLS 1.2 and 1.3, for HTTPS and MQTT. All listeners share one [`Tls`]. The
+//! certificates can be replaced while the listeners are running.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,13 +21,14 @@ use super::connection::Io;
 use super::expiry::Expiry;
 use super::pem::{certificates, private_key};
 
-/// The paths of the PEM files that the listeners with TLS use.
+/// Paths of the PEM files that the TLS listeners use.
 #[derive(Clone, Debug)]
 pub(crate) struct TlsFiles {
     /// The server's certificate, followed by its chain.
     pub(crate) certificate: String,
     pub(crate) key: String,
-    /// The authorities for certificates of MQTT clients; empty if no client is asked for one.
+    /// The CA certificates for verifying MQTT clients. The path is empty if the server does not
+    /// request client certificates.
     pub(crate) client_ca: String,
 }
 
@@ -39,32 +40,36 @@ pub(crate) struct BadFile {
     pub(crate) why: String,
 }
 
-/// The server's certificate and key, and the authorities for the certificates of clients. All
-/// clones use the same certificates.
+/// The server's certificate and key, and the CA certificates for verifying clients. All clones of
+/// this value share the same certificates.
 #[derive(Clone, Debug)]
 pub struct Tls {
     files: Arc<TlsFiles>,
     current: Arc<RwLock<Loaded>>,
 }
 
-/// What the files contained when they were last usable.
+/// The TLS configuration from the last successful load of the PEM files.
 #[derive(Clone, Debug)]
 struct Loaded {
     mqtt: Arc<ServerConfig>,
-    /// Asks for no client certificate, because a browser would show a dialog for it.
+    /// The HTTPS configuration. The HTTPS listener does not request a client certificate, because
+    /// browsers would prompt the user for one.
     web: Arc<ServerConfig>,
     own: CertificateDer<'static>,
 }
 
-/// Returns the algorithms of `ring`. They include no post-quantum key exchange (docs/tls.md).
+/// Returns the cryptographic algorithms that the `ring` crate provides. The `ring` crate offers no
+/// post-quantum key exchange (docs/tls.md).
 #[expect(deprecated, reason = "the other provider adds a large C library to every build")]
 pub(crate) fn ciphers() -> Arc<CryptoProvider> {
     ring::default_provider().into()
 }
 
-/// Returns the check for certificates of clients. A client without a certificate passes it.
+/// Builds the verifier for client certificates. The verifier also accepts clients that present no
+/// certificate.
 ///
-/// * `path`: PEM file with the authorities; empty if no client is asked for a certificate.
+/// * `path`: the PEM file with the trusted CA certificates, or an empty string if the server does
+///   not request client certificates.
 fn verifier(path: &str) -> Result<Arc<dyn ClientCertVerifier>, String> {
     if path.is_empty() {
         return Ok(WebPkiClientVerifier::no_client_auth());
@@ -110,13 +115,15 @@ impl Tls {
         Ok(Self { files: Arc::new(files), current })
     }
 
-    /// Returns the paths of the files.
+    /// Returns the paths of the PEM files.
     pub(crate) fn files(&self) -> &TlsFiles {
         &self.files
     }
 
-    /// Reads the files anew, for later handshakes. No earlier TLS session can be resumed then, so a
-    /// client of a removed authority is refused. After an error nothing has changed.
+    /// Reloads the PEM files for use in future handshakes. A reload also invalidates resumable TLS
+    /// sessions, so every client's certificate is verified again on its next connection. After a
+    /// reload, a client is rejected if its CA is no longer in the file of trusted client CAs. If
+    /// the reload fails, the previous certificates stay in use.
     pub(super) fn reload(&self) -> Result<(), BadFile> {
         let loaded = self.files.load()?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = loaded;
@@ -127,12 +134,14 @@ impl Tls {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns how near the server's certificate is to its end; `None` if it cannot be read.
+    /// Returns the expiry status of the server's certificate, or `None` if the certificate cannot
+    /// be parsed.
     pub(super) fn expiry(&self) -> Option<Expiry> {
         Expiry::of(&self.current().own)
     }
 
-    /// Returns the encrypted stream, and the common name in the client's verified certificate.
+    /// Performs the TLS handshake with an MQTT client. Returns the encrypted stream and the common
+    /// name from the client's verified certificate.
     pub(super) async fn accept_mqtt(
         &self,
         stream: TcpStream,
@@ -146,19 +155,20 @@ impl Tls {
         Ok((Box::new(stream), name))
     }
 
-    /// Returns the encrypted stream of an HTTPS client.
+    /// Performs the TLS handshake with an HTTPS client, and returns the encrypted stream.
     pub(crate) async fn accept_web(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         TlsAcceptor::from(self.current().web).accept(stream).await
     }
 }
 
-/// The reason in the log for a client that does not begin with a handshake.
+/// The error message that is logged when a client connects to a TLS port but does not start a TLS
+/// handshake.
 pub(crate) const NOT_TLS: &str = "the client speaks without TLS to a port with TLS";
 
-/// Waits for a client's first byte, and returns whether it is the type of a TLS handshake record
-/// (RFC 8446 §5.1). The byte stays in the stream.
+/// Waits for a client's first byte, and returns whether that byte marks a TLS handshake record (RFC
+/// 8446 §5.1). This function only peeks at the TCP stream and consumes no data.
 ///
-/// * Errors: `UnexpectedEof` if the client has closed the connection without a byte.
+/// * Errors: `UnexpectedEof` if the client closed the connection without sending any data.
 pub(crate) async fn begins_with_tls(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0];
     match stream.peek(&mut first).await? {
@@ -172,7 +182,7 @@ pub(crate) async fn begins_with_tls(stream: &TcpStream) -> io::Result<bool> {
 pub(crate) struct Failures(AtomicU64);
 
 impl Failures {
-    /// Logs the first failed handshakes, and later ones ever more rarely.
+    /// Logs each of the first few failed handshakes, and logs later failures less and less often.
     pub(crate) fn note(&self, peer: SocketAddr, error: &dyn std::fmt::Display) {
         let count = self.0.fetch_add(1, Ordering::Relaxed) + 1;
         if count <= 16 || count.is_power_of_two() {

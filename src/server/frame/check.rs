@@ -1,6 +1,7 @@
-//! Checks the frame codec with a file of frames that other programs have decoded. The file has one
-//! JSON object in each line, in the format of `tests/data/vectors`. The check compares every field
-//! inside `expect`.
+//! Checks the frame codec against a file of test vectors. A test vector is a frame together with
+//! the result that other programs got by decoding it. The test vector file has one JSON object per
+//! line, in the same format as the files in `tests/data/vectors`. Every field in a line's `expect`
+//! object is compared with the codec's output.
 
 use std::io::{self, BufRead, Read as _};
 
@@ -10,22 +11,24 @@ use serde_json::{Value, json};
 
 use super::measure::{self, VectorContext, VectorKeys, unhex};
 
-/// Longest line that is read, in bytes. The known files have lines of at most 2 KiB.
+/// Maximum length of a line in a test vector file, in bytes. No line in the existing test vector
+/// files exceeds 2 KiB.
 const LINE_LEN_MAX: usize = 64 * 1024;
-/// Longest frame that a line can contain, in bytes. The limit is far above the length of valid
-/// frames, so that a file can also test frames that are too long.
+/// Maximum length of the frame in a test vector, in bytes. This limit is far above the length of
+/// any valid frame, so that test vectors can also cover oversized frames.
 const FRAME_LEN_MAX: usize = 1_024;
 
-/// A field whose value differs from the expected one.
+/// A field whose decoded value differs from the expected value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// The `id` of the line, or the number of the line if it has no `id`.
+    /// The test vector's `id`, or its line number if it has no `id`.
     pub id: String,
-    /// Path of the wrong field, like `f_opts_macs.0.payload`; empty if the whole line is wrong.
+    /// Path of the mismatched field, such as `f_opts_macs.0.payload`, or `line` if the whole line
+    /// is invalid.
     pub field: String,
-    /// The expected value, from the file.
+    /// The field's expected value, according to the test vector file.
     pub expected: String,
-    /// The actual value, from the codec.
+    /// The value that the codec actually produced for the field.
     pub seen: String,
 }
 
@@ -36,40 +39,40 @@ impl std::fmt::Display for Difference {
     }
 }
 
-/// The result of checking a file of frames.
+/// The result of checking a test vector file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Number of lines whose frame was decoded as expected.
     pub passed: usize,
-    /// Number of lines with at least one difference.
+    /// Number of lines that are invalid or whose frame was not decoded as expected.
     pub failed: usize,
-    /// All differences, in the order of the file.
+    /// All differences, in the order in which they occur in the file.
     pub differences: Vec<Difference>,
 }
 
-/// Formats the last line of the report.
+/// Formats the summary line at the end of the report.
 impl std::fmt::Display for Report {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} passed, {} failed", self.passed, self.failed)
     }
 }
 
-/// The reason why the check of a file stopped before the end.
+/// An error that prevents the remaining test vectors in the file from being checked.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckError {
     /// A line of the file cannot be read.
     #[error("line {line} cannot be read: {source}")]
     Read {
-        /// Number of the line that cannot be read.
+        /// The line number at which reading failed.
         line: usize,
-        /// The error of the operating system.
+        /// The error reported by the operating system.
         #[source]
         source: io::Error,
     },
-    /// A line is too long to describe a frame.
+    /// A line of the file exceeds the length limit.
     #[error("line {line} is longer than {LINE_LEN_MAX} bytes")]
     LineTooLong {
-        /// Number of the line that is too long.
+        /// The line number of the overlong line.
         line: usize,
     },
 }
@@ -90,9 +93,10 @@ struct Line {
     expect: serde_json::Map<String, Value>,
 }
 
-/// Checks all lines of a file except empty ones.
+/// Checks every non-empty line of a test vector file.
 ///
-/// * Errors: [`CheckError`]. A line with invalid content counts as a difference, not as an error.
+/// * Errors: [`CheckError`]. An invalid line does not abort the check; the report counts it as
+///   failed.
 pub fn check_file(reader: impl BufRead) -> Result<Report, CheckError> {
     let mut report = Report::default();
     let mut reader = reader;
@@ -121,10 +125,11 @@ pub fn check_file(reader: impl BufRead) -> Result<Report, CheckError> {
     Ok(report)
 }
 
-/// Checks one line of the file.
+/// Checks one line of a test vector file.
 ///
-/// * `number`: the line number, which replaces a missing `id`.
-/// * Errors: all differences, if there is at least one.
+/// * `number`: the line number, which identifies the test vector if it has no `id`.
+/// * Errors: one `Difference` for each field that does not have its expected value, or a single
+///   `Difference` if the line is invalid.
 pub fn check_line(text: &str, number: usize) -> Result<(), Vec<Difference>> {
     let fault = |id: String, seen: String| {
         vec![Difference { id, field: "line".into(), expected: "a frame to check".into(), seen }]
@@ -148,8 +153,8 @@ fn measure(line: &Line) -> Result<Value, String> {
     }
 }
 
-/// Checks that `seen` contains each plain value inside `expected`. Additional fields in `seen` do
-/// not matter.
+/// Checks that every scalar value in `expected` has a matching value in `seen`. Extra fields in
+/// `seen` are ignored.
 fn compare(
     id: &str,
     field: &str,
@@ -172,8 +177,8 @@ fn compare(
                 compare(id, &inside(&at.to_string()), expected, seen, differences);
             }
         }
-        // For a frame with a port but no data, some programs list an empty payload, and others list
-        // none.
+        // For a frame with an FPort but no data, some decoders report an empty payload and others
+        // omit the payload.
         (Value::Null, Value::String(text)) if field == "payload" && text.is_empty() => {}
         (Value::Null, Value::Array(none)) if field == "payload_macs" && none.is_empty() => {}
         _ if expected == seen => {}
@@ -207,7 +212,7 @@ mod tests {
         }
     }
 
-    /// Collects the paths of all plain values inside `value`.
+    /// Collects the paths of all scalar values nested in `value`.
     fn leaves(value: &Value, path: &str, found: &mut Vec<String>) {
         match value {
             Value::Object(map) => {

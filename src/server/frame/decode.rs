@@ -1,5 +1,5 @@
-//! Explains one frame field by field. The keys are necessary to check the MIC, and to decrypt the
-//! payload and the MAC commands.
+//! Decodes one frame and describes each of its fields. The device's keys are needed to verify the
+//! MIC and to decrypt the payload and the MAC commands.
 
 use lorawan::{
     Aes, CfList, DataFrame, DecryptedJoinAccept, DevEui, Direction, EncryptedJoinAccept, Frame,
@@ -10,31 +10,33 @@ use lorawan::{
 use super::explain::{Row, mac_rows};
 use super::keys::FrameKeys;
 
-/// Data that the user can supply about a frame, in addition to the keys.
+/// Optional inputs for decoding a frame, which the user can supply in addition to the keys.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DecodeContext {
-    /// The 32-bit frame counter. If the counter is missing, the decoder tries values for its upper
-    /// 16 bits until the MIC matches.
+    /// The 32-bit frame counter. If the user gives no frame counter, the decoder tries values for
+    /// the counter's upper 16 bits until the MIC matches.
     pub fcnt: Option<u32>,
-    /// The values that a MIC of LoRaWAN 1.1 covers in addition to the frame. If `mic` is missing,
-    /// all data rates and channels are tried.
+    /// The values that a LoRaWAN 1.1 MIC covers but that are not part of the frame. An uplink's MIC
+    /// depends on the data rate and the channel. If the user supplies neither, the decoder tries
+    /// every combination of data rate and channel.
     pub mic: Option<MicContext>,
-    /// The join-request to which a LoRaWAN 1.1 join-accept is the answer.
+    /// The join-request that a LoRaWAN 1.1 join-accept responds to.
     pub join: Option<JoinContext>,
     /// The DevEUI of the device. If only the NwkKey is given, JSIntKey and JSEncKey are derived
     /// from the NwkKey and this DevEUI.
     pub dev_eui: Option<DevEui>,
 }
 
-/// Maximum number of values that the decoder tries for the upper 16 bits of the frame counter in a
-/// LoRaWAN 1.1 uplink. The decoder tries only a few values, because it must check each value with
-/// every data rate and channel.
+/// A frame omits the upper 16 bits of its counter, so the decoder has to guess them. For a LoRaWAN
+/// 1.1 uplink, the decoder tries at most this many values for the upper 16 bits of the frame
+/// counter. Checking a candidate frame counter is expensive in LoRaWAN 1.1. The MIC also depends on
+/// the data rate and channel, so the decoder must search for those too.
 const UPPER_HALVES_1_1: u32 = 16;
 
-/// Explains the frame in `bytes`.
+/// Decodes the frame in `bytes` and describes each field.
 ///
-/// * Returns rows in the order of the frame, followed by the fields that the keys decrypt.
-/// * Errors: [`ParseError`], if `bytes` is not a frame.
+/// * Returns one row per field, in wire order, followed by rows for the decrypted fields.
+/// * Errors: [`ParseError`] if `bytes` is not a valid frame.
 pub fn decode(
     bytes: &[u8],
     keys: &FrameKeys,
@@ -65,8 +67,8 @@ const fn mtype_words(mtype: MType) -> &'static str {
     }
 }
 
-/// Says in words whether the MIC is right. The argument `right` is `None` if the key to check the
-/// MIC is missing.
+/// Describes the result of the MIC check in words. `right` is `Some(true)` for a correct MIC,
+/// `Some(false)` for a wrong MIC, and `None` if the key for the check is missing.
 fn verdict(right: Option<bool>, key_name: &str) -> String {
     match right {
         Some(true) => format!("right, under {key_name}"),
@@ -85,7 +87,7 @@ fn join_request(
     rows.push(Row::new("JoinEUI", &bytes[1..9], join_eui.to_string()));
     rows.push(Row::new("DevEUI", &bytes[9..17], dev_eui.to_string()));
     rows.push(Row::new("DevNonce", &bytes[17..19], dev_nonce.0.to_string()));
-    // A device of LoRaWAN 1.0.x has one root key, which people call NwkKey or AppKey.
+    // A LoRaWAN 1.0.x device has a single root key, which is known as either NwkKey or AppKey.
     let roots = [("nwk_key", &keys.nwk_key), ("app_key", &keys.app_key)];
     let given = roots.iter().filter_map(|(name, key)| key.as_ref().map(|key| (*name, key)));
     let mut meaning = verdict(None, "nwk_key (for 1.0.x the AppKey)");
@@ -128,7 +130,8 @@ fn rejoin(
     rows.push(Row::new("MIC", &request.mic(), verdict(right, key_name)));
 }
 
-/// Returns the given JSIntKey, or derives it from the NwkKey and the DevEUI.
+/// Returns the JSIntKey that the user supplied, or else derives the JSIntKey from the NwkKey and
+/// the DevEUI.
 fn js_int_key(keys: &FrameKeys, dev_eui: Option<DevEui>) -> Option<Key> {
     let derived = || Some(derive_js_int_key(keys.nwk_key.as_ref()?, dev_eui?));
     keys.js_int_key.clone().or_else(derived)
@@ -155,8 +158,9 @@ fn join_accept(
     rows.push(Row::new("MIC", &plain.mic(), meaning));
 }
 
-/// Decrypts a join-accept with each given key. Returns the first result with a correct MIC, or the
-/// first of all results if no MIC is correct.
+/// Tries to decrypt a join-accept with each key that the user supplied. Returns the first
+/// decryption whose MIC is correct. If no key gives a correct MIC, returns one of the decryptions
+/// and a note that the MIC is wrong.
 fn open_join_accept(
     accept: &EncryptedJoinAccept<'_>,
     keys: &FrameKeys,
@@ -302,8 +306,8 @@ fn fctrl_words(frame: &DataFrame<'_>) -> String {
     if words.is_empty() { "no flag".into() } else { words.join(", ") }
 }
 
-/// Describes in words whether the MIC is correct. If the MIC is right, also returns the 32-bit
-/// frame counter.
+/// Checks the MIC of a data frame, and describes the result in words. If the MIC is correct, the
+/// function also returns the full 32-bit frame counter.
 fn data_mic(
     frame: &DataFrame<'_>,
     keys: &FrameKeys,
@@ -321,8 +325,10 @@ fn data_mic(
     (verdict(Some(found.is_some()), "nwk_s_key"), found)
 }
 
-/// Returns the given 32-bit frame counter. If the user gave no counter, returns `halves` possible
-/// counters with different upper 16 bits.
+/// Returns the candidate 32-bit frame counters to check the MIC against. If the user specified the
+/// frame counter, only that value is returned. A frame carries only the lower 16 bits of its
+/// counter. If the user gave no counter, the function tries 0, 1, 2 and so on as the counter's
+/// upper 16 bits. The `halves` argument limits how many values are tried for the upper 16 bits.
 fn counters(
     frame: &DataFrame<'_>,
     context: &DecodeContext,
@@ -350,8 +356,10 @@ fn mic_1_1(
         }
         return (meaning, found);
     }
-    // The last two bytes of an uplink's MIC do not depend on the data rate and the channel. Compare
-    // only these two bytes to find the frame counter.
+    // In a LoRaWAN 1.1 uplink, the last two bytes of the MIC do not depend on the data rate or
+    // channel. Compute those two MIC bytes for each possible frame counter, and discard the
+    // counters that give the wrong bytes. For each remaining frame counter, try every data rate and
+    // channel until the whole MIC matches.
     let forwarding = |fcnt: u32| {
         let mic = MicContext::default();
         let dev_addr = frame.dev_addr;

@@ -1,5 +1,4 @@
-//! Tests the explanations of frames with every frame of the vector files, and with bytes that are
-//! not frames.
+//! Runs the frame decoder on every frame in the test vector files, and on invalid input.
 
 use lorawan::{DevNonce, JoinContext, JoinReqType, MicContext};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Formats the explanation of a frame as text, and describes MAC commands in words.
+//! Formats a decoded frame as a text table, and describes MAC commands in words.
 
 use lorawan::{Direction, DownlinkMacCommand, MacCommand, UplinkMacCommand};
 use serde_json::Value;
@@ -6,15 +6,15 @@ use serde_json::Value;
 use super::mac_json;
 use super::measure::hex;
 
-/// One line in the explanation of a frame.
+/// One row of the table that describes a decoded frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The name of the field in the LoRaWAN specification. Names of subfields are indented.
     pub field: String,
-    /// The bytes of the field as they were sent, or the decrypted bytes in a row about decrypted
-    /// data.
+    /// The field's bytes in hexadecimal, as they were transmitted. For a decrypted field, the bytes
+    /// are the plaintext.
     pub hex: String,
-    /// The meaning of the field's value in words.
+    /// A human-readable explanation of the field's value.
     pub meaning: String,
 }
 
@@ -24,11 +24,11 @@ impl Row {
     }
 }
 
-/// Maximum width of the column with the bytes, in characters. A longer payload exceeds the column
-/// without widening it, so that the other rows stay readable.
+/// Maximum width of the hex column, in characters. A longer hex string overflows its column instead
+/// of widening the column for all rows. This keeps the other rows readable.
 const HEX_COLUMN_MAX: usize = 40;
 
-/// Formats the rows in aligned columns. Each row is one line that ends with a line feed.
+/// Formats the rows in aligned columns. Each row becomes one line, terminated by a newline.
 pub fn render(rows: &[Row]) -> String {
     let fields = rows.iter().map(|row| row.field.len()).max().unwrap_or(0);
     let hexes = rows.iter().map(|row| row.hex.len()).filter(|len| *len <= HEX_COLUMN_MAX);
@@ -42,8 +42,8 @@ pub fn render(rows: &[Row]) -> String {
     text
 }
 
-/// Makes one row for each MAC command in a decrypted block of commands. If the rest of the block is
-/// malformed, the last row describes the problem.
+/// Builds one table row for each MAC command in a decrypted block of commands. If parsing stops at
+/// a malformed command, the last row describes the error.
 pub(super) fn mac_rows(direction: Direction, block: &[u8]) -> Vec<Row> {
     match direction {
         Direction::Up => walk::<UplinkMacCommand>(block, mac_json::uplink),
@@ -71,7 +71,8 @@ fn walk<C: MacCommand>(block: &[u8], fields: impl Fn(&C) -> Value) -> Vec<Row> {
     rows
 }
 
-/// Converts a JSON object like `{"Name": {"dr": 3, "on": true}}` into a text like `dr 3, on true`.
+/// Converts a JSON object like `{"Name": {"dr": 3, "on": true}}` into a string like
+/// `dr 3, on true`.
 fn words(command: &Value) -> String {
     let mut words = Vec::new();
     if let Value::Object(named) = command {
@@ -91,8 +92,8 @@ fn collect(name: &str, value: &Value, words: &mut Vec<String>) {
     }
 }
 
-/// Converts a bit mask into the numbers of the bits that are set, and a list of bytes into
-/// hexadecimal digits.
+/// Formats a bit mask as the positions of its set bits, and formats a byte list as hexadecimal
+/// digits.
 fn list_words(list: &[Value]) -> String {
     let set = list.iter().enumerate().filter(|(_, value)| **value == Value::Bool(true));
     let set: Vec<String> = set.map(|(at, _)| at.to_string()).collect();

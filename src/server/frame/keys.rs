@@ -1,32 +1,33 @@
-//! Reads the keys with which a user wants to decode a frame, like `nwkSKey=..` or `app_s_key=..`.
+//! Parses the keys that a user supplies for decoding a frame, such as `nwkSKey=..` or
+//! `app_s_key=..`.
 
 use lorawan::{Key, ParseIdError};
 
-/// The reason why a text is not a list of keys.
+/// The reason why a string could not be parsed as a list of LoRaWAN keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseKeysError {
-    /// An entry has no `=` between name and key.
+    /// An entry is missing the `=` of the `NAME=KEY` format.
     #[error("write NAME=KEY, for instance nwk_s_key=000102030405060708090a0b0c0d0e0f")]
     Shape,
     /// An entry has an unknown key name.
     #[error("`{0}` is not the name of a key; the names are {known}", known = known_names())]
     Name(String),
-    /// The value of an entry is not a key.
+    /// The text after the `=` in a `NAME=KEY` entry is not a valid AES key.
     #[error("{name}: {source}")]
     Key {
-        /// The name of the key.
+        /// The name of the invalid key.
         name: &'static str,
-        /// The reason why the value is not a key.
+        /// The reason why the text is not a valid AES key.
         #[source]
         source: ParseIdError,
     },
 }
 
-/// The keys with which a frame can be decoded. All keys are optional.
+/// The LoRaWAN keys that are available for decoding a frame. All keys are optional.
 #[derive(Clone, Debug, Default)]
 pub struct FrameKeys {
-    /// NwkKey of LoRaWAN 1.1. A user can give the AppKey of LoRaWAN 1.0.x in this field or in
-    /// `app_key`.
+    /// NwkKey of LoRaWAN 1.1. LoRaWAN 1.0.x calls this root key the AppKey, so a 1.0.x key is
+    /// accepted both here and in `app_key`.
     pub nwk_key: Option<Key>,
     /// AppKey of LoRaWAN 1.0.x or 1.1.
     pub app_key: Option<Key>,
@@ -40,11 +41,11 @@ pub struct FrameKeys {
     pub s_nwk_s_int_key: Option<Key>,
     /// NwkSEncKey of LoRaWAN 1.1.
     pub nwk_s_enc_key: Option<Key>,
-    /// JSIntKey of LoRaWAN 1.1. If this key is missing, it is derived from the NwkKey and the
-    /// DevEUI.
+    /// JSIntKey of LoRaWAN 1.1. If the JSIntKey is not supplied, it is derived from the NwkKey and
+    /// the DevEUI.
     pub js_int_key: Option<Key>,
-    /// JSEncKey of LoRaWAN 1.1. If this key is missing, it is derived from the NwkKey and the
-    /// DevEUI.
+    /// JSEncKey of LoRaWAN 1.1. If the JSEncKey is not supplied, it is derived from the NwkKey and
+    /// the DevEUI.
     pub js_enc_key: Option<Key>,
 }
 
@@ -64,17 +65,17 @@ fn known_names() -> String {
     NAMES.join(", ")
 }
 
-/// Returns the letters and digits of a name in lower case, so that `NwkSKey`, `nwk_s_key` and
-/// `nwk-s-key` are equal.
+/// Normalizes a key name to lowercase letters and digits, so that `NwkSKey`, `nwk_s_key` and
+/// `nwk-s-key` compare equal.
 fn folded(name: &str) -> String {
     name.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect()
 }
 
 impl FrameKeys {
-    /// Reads entries of the form `NAME=KEY`. One text can contain several entries, separated by
+    /// Parses entries of the form `NAME=KEY`. Each string can contain several entries, separated by
     /// commas.
     ///
-    /// * Errors: [`ParseKeysError`], whose text never contains a key.
+    /// * Errors: [`ParseKeysError`]. Error messages name the AES key but never print its value.
     pub fn parse<'a>(entries: impl IntoIterator<Item = &'a str>) -> Result<Self, ParseKeysError> {
         let mut keys = Self::default();
         for entry in entries.into_iter().flat_map(|entry| entry.split(',')) {

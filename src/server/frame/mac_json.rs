@@ -1,5 +1,5 @@
-//! Converts MAC commands into JSON, with the names that the vector files use for commands and
-//! fields.
+//! Converts MAC commands into JSON, using the same command names and field names as the test vector
+//! files.
 
 use lorawan::{
     DeviceMode, DownlinkMacCommand, EndDeviceConf, FilterAction, FilterRule, ForwardLimits,
@@ -96,7 +96,8 @@ fn uplink_relay(command: &UplinkMacCommand) -> Value {
         }
         C::ConfigureFwdLimitAns => json!("ConfigureFwdLimitAns"),
         C::UpdateUplinkListAns => json!("UpdateUplinkListAns"),
-        // The function `uplink` has already converted these commands.
+        // This match arm exists only for exhaustiveness. The caller, `uplink`, handles these MAC
+        // commands itself.
         C::ResetInd { .. }
         | C::LinkCheckReq
         | C::LinkAdrAns { .. }
@@ -120,7 +121,7 @@ fn uplink_relay(command: &UplinkMacCommand) -> Value {
 }
 
 /// Converts a downlink MAC command into `{"Name": {fields}}`, or into `"Name"` if it has no fields.
-/// The JSON omits the encryption key in a command for a relay.
+/// The relay command UpdateUplinkListReq carries an AES key, which is left out of the JSON.
 pub(super) fn downlink(command: &DownlinkMacCommand) -> Value {
     use DownlinkMacCommand as C;
     match *command {

@@ -1,5 +1,5 @@
-//! Decodes a frame with Tern's codec into the JSON form of the vector files, so that the result can
-//! be compared with them.
+//! Decodes a frame with Tern's codec. The result is JSON in the format of the test vector files, so
+//! it can be compared with the expected values.
 
 use lorawan::{
     Aes, CfList, DataFrame, DevEui, DevNonce, Direction, DownlinkMacCommand, EncryptedJoinAccept,
@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 use super::mac_json;
 
-/// The root keys and session keys in a line of a vector file, with the names that the file uses.
+/// The root keys and session keys of one test vector. The field names match the names in the vector
+/// file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct VectorKeys {
@@ -26,7 +27,8 @@ pub(super) struct VectorKeys {
     js_int_key: Option<String>,
 }
 
-/// Data from a test vector that the MIC covers but the frame does not contain.
+/// Additional inputs to the MIC. The frame does not contain these values, so the test vector
+/// supplies them.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct VectorContext {
@@ -40,8 +42,8 @@ pub(super) struct VectorContext {
     dev_nonce: u16,
 }
 
-/// The reason why a line of a vector file cannot be checked. The fault is in the test vector, not
-/// in the codec.
+/// The reason why a line of a test vector file cannot be checked. This error indicates a problem
+/// with the test vector, not with the codec.
 pub(super) type LineFault = String;
 
 fn key(name: &str, text: Option<&String>) -> Result<Key, LineFault> {
@@ -49,7 +51,8 @@ fn key(name: &str, text: Option<&String>) -> Result<Key, LineFault> {
     text.parse().map_err(|error| format!("the key `{name}`: {error}"))
 }
 
-/// Decodes a frame into the fields that a test vector of this `kind` lists in `expect`.
+/// Decodes a frame to JSON, for comparison with a test vector's `expect` object. `kind` is the type
+/// of the test vector.
 pub(super) fn frame(
     kind: &str,
     bytes: &[u8],
@@ -59,7 +62,8 @@ pub(super) fn frame(
     let new = kind.ends_with("_1_1");
     match Frame::parse(bytes) {
         Err(error) => Ok(json!({"parse_error": true, "reason": error.to_string()})),
-        // Lines about malformed frames contain no keys, so only the parsing can be checked.
+        // Test vectors for malformed frames include no AES keys, so only the parse result can be
+        // checked, not the MIC or the payload.
         Ok(_) if kind.starts_with("malformed") => Ok(json!({"parse_error": false})),
         Ok(Frame::JoinRequest(request)) => Ok(json!({
             "join_eui": request.fields.join_eui.to_string(),
@@ -161,8 +165,8 @@ fn join_accept(
     }))
 }
 
-/// Converts session keys into JSON. The keys are the published test keys of the vector files. No
-/// other function is allowed to print keys.
+/// Converts session keys into JSON. Printing these keys is safe, because they come from the public
+/// test vector files. No other function is allowed to print keys.
 fn session_json(session: &SessionKeys, js_int_key: &Key, js_enc_key: &Key) -> Value {
     let text = |key: &Key| hex(key.expose());
     match session {
@@ -182,8 +186,8 @@ fn session_json(session: &SessionKeys, js_int_key: &Key, js_enc_key: &Key) -> Va
     }
 }
 
-/// Converts a CFList into JSON with its frequencies or its channel masks. Trailing channel masks
-/// without channels are omitted.
+/// Converts a CFList into JSON with its frequencies or its channel masks. All-zero channel masks at
+/// the end of the list are omitted.
 fn cf_list(list: Option<CfList>) -> Value {
     match list {
         None => Value::Null,
@@ -230,7 +234,8 @@ fn data_frame(
 }
 
 /// Decodes a block of MAC commands. The result contains the identifier, the payload and the fields
-/// of each command. If the rest of the block is malformed, the last item describes the problem.
+/// of each command. If parsing stops at a malformed command, the last item in the result describes
+/// the error.
 pub(super) fn commands(direction: Direction, block: &[u8]) -> Value {
     match direction {
         Direction::Up => walk::<UplinkMacCommand>(block, mac_json::uplink),
@@ -265,7 +270,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 /// Converts hexadecimal digits into bytes. Spaces, dashes and colons between the digits are
 /// ignored.
 ///
-/// * `max`: limit on the number of bytes in the result.
+/// * `max`: the maximum length of the result, in bytes.
 pub(super) fn unhex(text: &str, max: usize) -> Result<Vec<u8>, LineFault> {
     let mut bytes = Vec::new();
     let mut high = None;

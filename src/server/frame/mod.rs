@@ -1,6 +1,7 @@
-//! Explains frames to people (`tern frame decode`), and checks the codec with a file of frames that
-//! other programs have decoded (`tern frame check`). The functions of this module have no side
-//! effects, and the command line prints their results.
+//! Implements two commands. `tern frame decode` prints a frame's fields in human-readable form.
+//! `tern frame check` compares Tern's frame codec with the results of other decoders, which it
+//! reads from a file. The functions in this module have no side effects; the command-line code
+//! prints their results.
 
 mod check;
 mod decode;

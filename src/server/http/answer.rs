@@ -1,19 +1,19 @@
-//! Converts the results and errors of API operations into HTTP answers.
+//! Converts the results and errors of API operations into HTTP responses.
 
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use node::api::{ApiError, Outcome};
 use serde_json::{Value, json};
 
-/// Time in seconds after which a client can repeat a request that cannot be answered now.
+/// Value of the `Retry-After` header in a 503 response, in seconds.
 const RETRY_AFTER: &str = "5";
 
-/// Makes an HTTP answer with a JSON body.
+/// Builds an HTTP response with a JSON body.
 pub(super) fn json_answer(status: StatusCode, body: Vec<u8>) -> Response<Body> {
     with_type(status, "application/json", Body::from(body))
 }
 
-/// Makes an HTTP answer with a body of any content type.
+/// Builds an HTTP response from a status, a content type and a body.
 pub(super) fn with_type(
     status: StatusCode,
     content_type: &'static str,
@@ -29,7 +29,7 @@ pub(super) fn with_type(
     response
 }
 
-/// Makes the HTTP answer for a successful API operation.
+/// Builds the HTTP response for a successful API operation.
 pub(super) fn outcome_answer(outcome: &Outcome) -> Response<Body> {
     match serde_json::to_vec(outcome) {
         Ok(body) => json_answer(StatusCode::OK, body),
@@ -37,7 +37,7 @@ pub(super) fn outcome_answer(outcome: &Outcome) -> Response<Body> {
     }
 }
 
-/// Makes the HTTP answer for an API operation that the node refused.
+/// Builds the HTTP response for an API operation that the node rejected.
 pub(super) fn error_answer(error: &ApiError) -> Response<Body> {
     let status = StatusCode::from_u16(error.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -64,7 +64,7 @@ pub(super) fn error_answer(error: &ApiError) -> Response<Body> {
     response
 }
 
-/// Makes the HTTP answer for an error of the web layer itself.
+/// Builds the HTTP response for an error that occurred in the web layer rather than in the node.
 pub(super) fn plain_error(status: StatusCode, code: u8, message: &str) -> Response<Body> {
     error_body(status, code, message, &json!([]))
 }

@@ -1,5 +1,5 @@
-//! Answers requests for backups. The server sends the file while the node writes it, so only a few
-//! pieces are in memory.
+//! Handles HTTP requests for backups. The backup is streamed to the client while it is being
+//! generated, so only a few chunks are in memory at a time.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use node::api::{ApiError, Operation, Unavailable};
 use super::answer::{error_answer, with_type};
 use super::serve::{App, Asked};
 
-/// Starts a backup if the caller has the necessary rights.
+/// Starts a backup if the caller has the necessary permissions.
 pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
     let begun = async {
         let Operation::BackUp { passphrase, without_events } = asked.operation.clone() else {

@@ -1,9 +1,10 @@
-//! Counts the metrics of the web layer, and formats them and the node's metrics as text for
+//! Collects the web layer's metrics, and formats them together with the node's metrics as text for
 //! Prometheus.
 //!
-//! The output is in the text-based format of Prometheus, version 0.0.4. Prometheus, VictoriaMetrics
-//! and Telegraf read this format. OpenMetrics is different: there, the `# TYPE` lines of counters
-//! contain names without `_total`.
+//! The output uses the Prometheus text exposition format, version 0.0.4. Prometheus,
+//! VictoriaMetrics and Telegraf can all read the Prometheus text format. Counter names keep their
+//! `_total` suffix in `# TYPE` lines. The OpenMetrics format, by contrast, omits `_total` in
+//! `# TYPE` lines.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -13,26 +14,28 @@ use std::time::{Duration, Instant};
 use node::api::wire::{Metric, MetricKind};
 use node::metrics::{Histogram, number};
 
-/// Shortest time between two lines in the live view about refusals for the same reason.
+/// Rate limit for reporting rejected requests in the operator's activity feed. The feed shows each
+/// rejection reason at most once every five seconds.
 const TELL_EVERY: Duration = Duration::from_secs(5);
-/// Upper limits of the histogram buckets for the duration of HTTP requests, in milliseconds.
+/// Upper bounds of the buckets in the HTTP request duration histogram, in milliseconds.
 ///
-/// Most answers take less than 10 ms. Searches in 100,000 devices take up to 60 ms. Changes take
-/// longer, because they wait for the log. The server stops waiting for an answer after 30 s, so no
-/// request takes much longer.
+/// Most requests take less than 10 ms. A search through 100,000 devices takes up to 60 ms. Write
+/// requests take longer than reads, because they wait for a Raft commit. The server times out a
+/// request after 30 s, so no request takes much longer than that.
 const REQUEST_MS: [u64; 8] = [3, 10, 30, 100, 300, 1_000, 3_000, 10_000];
 
 /// HTTP method and path of a route.
 type Route = (&'static str, &'static str);
 
-/// The number of requests per route and status, and the durations of requests per route.
+/// HTTP request metrics. Requests are counted per route and status code, and their durations are
+/// recorded per route.
 #[derive(Debug, Default)]
 struct Requests {
     counts: BTreeMap<(Route, u16), u64>,
     times: BTreeMap<Route, Histogram>,
 }
 
-/// The counters of the web layer: requests, and refusals by reason.
+/// The web layer's counters: handled requests, and rejections by reason.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     requests: Mutex<Requests>,
@@ -41,15 +44,16 @@ pub(super) struct Counts {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic cannot leave a counter partly changed, so a poisoned lock is safe to use.
+    // A panic cannot leave a counter half updated, so a poisoned lock is safe to use.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Counts {
-    /// Counts an answered request of a known route.
+    /// Records a completed request to a known route.
     ///
-    /// * `took`: time from the end of the request's header to the header of the answer. The time is
-    ///   `None` for a request with `wait`, because such a request can wait long for new events.
+    /// * `took`: the time from receiving the complete request headers to sending the response
+    ///   headers. Pass `None` for a long-polling request (one with the `wait` parameter), because
+    ///   the time spent waiting for events would distort the latency histogram.
     pub(super) fn answered(
         &self,
         verb: &'static str,
@@ -66,16 +70,17 @@ impl Counts {
         }
     }
 
-    /// Counts a refused request or a refused connection.
+    /// Counts a rejected request or connection.
     pub(super) fn refused(&self, reason: &'static str) {
         *lock(&self.refused).entry(reason).or_insert(0) += 1;
     }
 
-    /// Counts a refusal, and decides whether the live view shows it now. Within [`TELL_EVERY`], the
-    /// live view shows at most one line for each reason.
+    /// Records a rejected request or connection, and decides whether to report it in the node's
+    /// activity feed now. Reports are rate-limited to one per reason every five seconds
+    /// ([`TELL_EVERY`]).
     ///
-    /// * Returns the number of refusals that the next line of the live view must show; `None` if it
-    ///   is too early for a line.
+    /// * Returns `None` if the report is suppressed. If a report is due, returns the number of
+    ///   rejections with this `reason` since the previous report.
     pub(super) fn tell(&self, reason: &'static str) -> Option<u64> {
         let now = Instant::now();
         let mut told = lock(&self.told);
@@ -88,7 +93,8 @@ impl Counts {
         Some(std::mem::take(count))
     }
 
-    /// Returns the text for Prometheus, with the node's metrics followed by those of the web layer.
+    /// Returns the node's metrics, followed by the web layer's metrics, in the Prometheus text
+    /// format.
     pub(super) fn text(&self, node: &[Metric]) -> String {
         let mut text = String::new();
         for metric in node.iter().chain(&self.metrics()) {
@@ -136,7 +142,7 @@ impl Counts {
     }
 }
 
-/// Appends a metric with all its samples to the text.
+/// Appends a metric and all its samples to `text`.
 fn family(text: &mut String, metric: &Metric) {
     let Metric { name, help, kind, samples } = metric;
     let kind_name = match kind {
@@ -144,9 +150,9 @@ fn family(text: &mut String, metric: &Metric) {
         MetricKind::Gauge => "gauge",
         MetricKind::Histogram => "histogram",
     };
-    // Writing to a text cannot fail.
+    // Writing to a `String` cannot fail.
     let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind_name}");
-    // The last bucket of a histogram counts all durations, so its value is the total count.
+    // Histogram buckets are cumulative, so the value of the last bucket is the total count.
     let mut count = 0.0;
     for (labels, value) in samples {
         if *kind != MetricKind::Histogram {

@@ -1,5 +1,5 @@
-//! Tests the OpenAPI description of the API. [`Described`] reads the OpenAPI description in the
-//! same way as a client: it finds the schema of a body, and checks values against the schema.
+//! Tests the OpenAPI description of the API. [`Described`] uses the OpenAPI document as a client
+//! would: it looks up the schema of a body and validates values against that schema.
 
 use std::collections::BTreeSet;
 
@@ -27,15 +27,15 @@ impl Described {
         operation.pointer("/requestBody/content/application~1json/schema")
     }
 
-    /// Returns the schema of a route's answer.
+    /// Returns the schema of a route's response body.
     pub(super) fn answer(&self, route: &Route) -> &Value {
         let operation = &self.0["paths"][route.path][route.verb.name()];
         let content = operation["responses"]["200"]["content"].as_object();
         &content.and_then(|content| content.values().next()).expect("an answer")["schema"]
     }
 
-    /// Returns the schema itself, or the schema to which it refers. In a choice between several
-    /// schemas, the first one counts.
+    /// Follows a schema's `$ref`, or returns the schema unchanged if it is not a reference. If the
+    /// schema is an `allOf` or `anyOf` list, only the first entry of the list is used.
     fn resolved<'t>(&'t self, schema: &'t Value) -> &'t Value {
         let schema = schema["allOf"].get(0).or(schema["anyOf"].get(0)).unwrap_or(schema);
         let Some(reference) = schema["$ref"].as_str() else { return schema };
@@ -43,8 +43,8 @@ impl Described {
         found.unwrap_or_else(|| panic!("{reference} leads nowhere"))
     }
 
-    /// Makes an example value with all fields of a schema. The texts of the value are empty, and
-    /// its lists contain one object each.
+    /// Builds an example value that has every field of a schema. By default, strings in the example
+    /// are empty, and each array of objects has one element.
     pub(super) fn sample(&self, schema: &Value) -> Value {
         if let Some(example) = schema.get("example") {
             return example.clone();
@@ -70,8 +70,8 @@ impl Described {
         }
     }
 
-    /// Returns the reason why a value does not match a schema; `None` if it matches. A value does
-    /// not match if it has a field that the schema does not contain.
+    /// Validates a value against a schema. Returns a description of the mismatch, or `None` if the
+    /// value is valid. A value is invalid if it has a field that the schema does not declare.
     pub(super) fn misfit(&self, schema: &Value, value: &Value) -> Option<String> {
         if let Some(choices) = schema["anyOf"].as_array() {
             let misfits = choices.iter().map(|choice| self.misfit(choice, value));
@@ -80,7 +80,7 @@ impl Described {
         }
         let schema = self.resolved(schema);
         let is_listed = schema["enum"].as_array().is_none_or(|values| values.contains(value));
-        // The keyword `nullable` has an effect only beside `type`.
+        // In OpenAPI 3.0, `nullable` only takes effect in a schema that also specifies `type`.
         if value.is_null() && schema["nullable"] == true && schema["type"].is_string() && is_listed
         {
             return None;
@@ -126,7 +126,7 @@ impl Described {
         })
     }
 
-    /// Calls `look` for every JSON object of the document.
+    /// Calls the `look` callback for every JSON object in the document.
     fn visit<'t>(value: &'t Value, look: &mut impl FnMut(&'t Map<String, Value>)) {
         if let Value::Object(fields) = value {
             look(fields);
@@ -157,7 +157,7 @@ fn the_description_is_openapi_3_0() {
             named.insert(fields["$ref"].to_string());
             assert_eq!(fields.len(), 1, "nothing counts beside a reference: {fields:?}");
         }
-        // OpenAPI 3.0 does not support these keywords of JSON Schema.
+        // OpenAPI 3.0 does not support these JSON Schema keywords.
         for word in ["const", "prefixItems", "examples", "$defs", "$schema"] {
             assert!(!fields.contains_key(word), "{word}: {fields:?}");
         }
@@ -201,8 +201,8 @@ fn schemas_say_what_is_sent() {
     assert_eq!(field("MqttUser", "password"), Value::Null, "no answer has it");
 }
 
-/// Requests that create objects on a new node, each with its path and its body. The requests must
-/// be sent in the order of the list.
+/// Requests that populate a fresh node with test objects, as (path, body) pairs. The requests must
+/// be sent in the order listed.
 const FILLING: [(&str, &str); 15] = [
     ("/api/applications", r#"{"application": {"name": "office", "tags": {"a": "b"}}}"#),
     (
@@ -243,7 +243,8 @@ const FILLING: [(&str, &str); 15] = [
     ("/api/tenants", r#"{"tenant": {"name": "acme"}}"#),
 ];
 
-/// Sends the operation of a route to a node, and compares the answer with the schema of the route.
+/// Makes the API call that an HTTP route maps to, and validates the node's response against the
+/// route's schema.
 async fn ask(node: &DemoNode, described: &Described, route: &Route, body: &str) {
     let title = format!("{} {}", route.verb.name(), route.path);
     let body: Value = serde_json::from_str(body).unwrap();

@@ -1,5 +1,6 @@
-//! Tests that a value has the same meaning in every notation and from every source. The sources are
-//! REST, MQTT, the settings file, the environment and the command line.
+//! Tests that the server interprets downlinks, EUIs and settings consistently across all input
+//! formats and interfaces. The tests supply input through REST, MQTT, the settings file,
+//! environment variables and the command line.
 
 use lorawan::DevEui;
 use node::api::wire::{DeviceKeys, QueueItem};
@@ -12,7 +13,8 @@ use crate::config::Source;
 
 const EUI: &str = "70b3d57ed0001234";
 
-/// Encodes a text in each encoding that editors and shells use for files.
+/// Returns `text` in the encodings that editors and shells commonly use: UTF-8 and UTF-16LE, each
+/// with and without a byte order mark.
 fn encodings(text: &str) -> Vec<Vec<u8>> {
     let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     vec![

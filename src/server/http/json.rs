@@ -1,14 +1,14 @@
-//! Reads JSON bodies by the rules of protobuf's JSON mapping. Field names can be in camel case or
+//! Parses JSON bodies according to protobuf's JSON mapping. Field names can be in camel case or
 //! snake case, and null means that a field is not set.
 
 use node::api::ApiError;
 use node::strict_json;
 use serde_json::{Map, Value};
 
-/// Deepest nesting of a JSON body.
+/// Maximum nesting depth of a JSON body.
 const DEPTH_MAX: usize = 32;
-/// Fields that contain a map. The API must not convert the keys in these maps, because users choose
-/// them.
+/// Fields that contain a map. Users choose the keys of these maps, so the keys must not be
+/// converted to camel case.
 const MAPS: [&str; 6] = ["tags", "variables", "metadata", "properties", "object", "measurements"];
 
 /// Reads the JSON body of a request. An empty body means `{}`.

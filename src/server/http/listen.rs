@@ -1,8 +1,9 @@
-//! Runs the listeners of the web layer. Remote clients use TCP, with or without TLS, and the
-//! operator on the same machine uses a Unix socket in the data folder (mode 0600).
+//! Runs the web layer's listeners. Remote clients connect over TCP, with or without TLS. An
+//! operator on the same machine connects through a Unix socket in the data folder (mode 0600).
 //!
-//! The number of connections is limited. The headers and bodies of requests are limited in size and
-//! in time. A connection in its TLS handshake counts as idle, so it gives way to a new one.
+//! The number of connections is limited. Request headers and bodies are subject to size limits and
+//! read timeouts. A connection counts as idle during its TLS handshake, so the server might close
+//! it to make room for a new connection.
 
 use std::convert::Infallible;
 use std::io;
@@ -30,28 +31,28 @@ use super::serve::{App, Origin, router};
 use crate::doors::{Failures, HANDSHAKE_MAX, NOT_TLS, Tls, begins_with_tls};
 use crate::handle::NodeHandle;
 
-/// Pause after an error while accepting a connection. The usual reason is that the process has
-/// reached its limit of open files.
+/// How long to pause after `accept` fails. The usual cause of an `accept` error is that the process
+/// has reached its open file limit.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The addresses and limits of the web layer.
+/// The web layer's listen addresses and limits.
 #[derive(Clone, Debug)]
 pub struct HttpSettings {
-    /// TCP addresses at which the web layer listens.
+    /// Listen addresses for plain HTTP.
     pub listen: Vec<SocketAddr>,
-    /// TCP address at which the web layer listens with TLS, and the certificates.
+    /// The listen address and the certificates for HTTPS.
     pub https: Option<(SocketAddr, Tls)>,
-    /// Path of the operator's Unix socket, which each start creates with mode 0600.
+    /// Path of the operator's Unix socket. The server creates the socket with mode 0600 every time
+    /// it starts.
     pub socket: Option<PathBuf>,
-    /// Maximum number of simultaneous TCP connections. For each further connection, the server
-    /// closes the connection that was idle longest.
+    /// Maximum number of simultaneous TCP connections. When a new connection would exceed this
+    /// limit, the server closes the connection that has been idle the longest.
     pub connections_max: usize,
-    /// Longest header of a request, in bytes.
+    /// Maximum size of a request's headers, in bytes.
     pub head_bytes_max: usize,
-    /// Longest time for the header of a request, and longest time that an idle connection stays
-    /// open.
+    /// Timeout for reading a request's headers. This is also the timeout for idle connections.
     pub head_time_max: Duration,
-    /// Longest time for the body of a request.
+    /// Timeout for reading a request's body.
     pub body_time_max: Duration,
     /// How long a WebSocket can be idle before the server sends a ping.
     pub ping_every: Duration,
@@ -72,23 +73,23 @@ impl Default for HttpSettings {
     }
 }
 
-/// The reason why the web layer does not start.
+/// The reason why the web layer failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
-    /// The web layer cannot listen at a TCP address.
+    /// The web layer cannot bind to a TCP address.
     #[error("cannot listen on tcp {address}: {source}")]
     Bind {
         /// The TCP address that cannot be used.
         address: SocketAddr,
-        /// The error of the operating system.
+        /// The error reported by the operating system.
         source: io::Error,
     },
-    /// The operator's Unix socket cannot be created.
+    /// The Unix socket for local administration cannot be created.
     #[error("cannot make the socket {path}: {source}")]
     Socket {
         /// Path of the Unix socket.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The error reported by the operating system.
         source: io::Error,
     },
 }
@@ -102,7 +103,8 @@ struct Web {
     head_time_max: Duration,
 }
 
-/// A running web layer. When this value is dropped, the listeners and the connections are closed.
+/// A handle to the running HTTP server. Dropping this value closes the listeners and all
+/// connections.
 #[derive(Debug)]
 pub struct HttpServer {
     addresses: Vec<SocketAddr>,
@@ -112,7 +114,7 @@ pub struct HttpServer {
 }
 
 impl HttpServer {
-    /// Starts the listeners, so that the web layer answers requests.
+    /// Starts the listeners and begins serving requests.
     ///
     /// * Errors: a TCP address is already in use, or the Unix socket cannot be created.
     pub async fn start(node: NodeHandle, settings: HttpSettings) -> Result<Self, HttpError> {
@@ -152,13 +154,13 @@ impl HttpServer {
         Ok(Self { addresses, https, socket: settings.socket, _stop: stop })
     }
 
-    /// Returns the TCP addresses at which the web layer listens, with the port numbers that the
-    /// system has chosen.
+    /// Returns the addresses of the plain HTTP listeners, including any port numbers that the
+    /// operating system assigned.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Returns the TCP address at which the web layer listens with TLS, if there is one.
+    /// Returns the address of the HTTPS listener, if there is one.
     pub const fn https(&self) -> Option<SocketAddr> {
         self.https
     }
@@ -167,16 +169,17 @@ impl HttpServer {
 impl Drop for HttpServer {
     fn drop(&mut self) {
         if let Some(path) = &self.socket {
-            // An error is ignored, because the next start replaces an old socket file.
+            // A failure to remove the socket file is harmless, because the server replaces a stale
+            // socket file the next time it starts.
             let _ = std::fs::remove_file(path);
         }
     }
 }
 
-/// Creates the Unix socket under another name and then renames it. At its final path, the socket
-/// thus always has mode 0600.
+/// Creates the Unix socket under a temporary name, sets its permissions, and then renames it to
+/// `path`. A client therefore never finds a socket at `path` with permissions other than 0600.
 ///
-/// * Returns the listener and the user id of the socket's owner.
+/// * Returns two values: the listener, and the UID that owns the socket file.
 fn bind_socket(path: &Path) -> io::Result<(UnixListener, u32)> {
     let fresh = path.with_extension("new");
     match std::fs::remove_file(&fresh) {
@@ -219,7 +222,7 @@ async fn serve_tcp(
                 continue;
             }
         };
-        // Ignore an error, because TCP_NODELAY only makes answers faster.
+        // Ignore any error, because TCP_NODELAY is only a latency optimization.
         let _ = stream.set_nodelay(true);
         let (web, end, https) = (web.clone(), stopped.clone(), https.clone());
         let origin = Origin::Network(peer.ip());
@@ -243,14 +246,14 @@ async fn serve_tcp(
     }
 }
 
-/// What the connections of the listener with TLS share.
+/// State that is shared by all connections to the HTTPS listener.
 struct Https {
     tls: Tls,
     failures: Failures,
 }
 
 impl Https {
-    /// Carries out the handshake. A failure is counted and logged.
+    /// Performs the TLS handshake. A failed handshake is counted and logged.
     async fn open(
         &self,
         stream: TcpStream,
@@ -258,7 +261,8 @@ impl Https {
         app: &App,
     ) -> Option<TlsStream<TcpStream>> {
         let opening = async {
-            // Load balancers connect and close without a byte. That is no failure.
+            // A load balancer's health check often connects and then disconnects without sending
+            // any data. Do not report a failed handshake if the client sent nothing.
             if begins_with_tls(&stream).await.ok()? {
                 return Some(self.tls.accept_web(stream).await);
             }
@@ -275,7 +279,7 @@ impl Https {
     }
 }
 
-/// Answers one request that has come without TLS to the port for HTTPS.
+/// Sends an error response to a client that made a plain HTTP request to the HTTPS port.
 async fn refuse_plain(stream: TcpStream) {
     let service = hyper::service::service_fn(|_| async {
         let text = "this port speaks HTTPS: write https:// instead of http://";
@@ -283,7 +287,8 @@ async fn refuse_plain(stream: TcpStream) {
     });
     let mut builder = http1::Builder::new();
     builder.keep_alive(false).max_buf_size(HttpSettings::default().head_bytes_max);
-    // The caller logs the refusal, whether or not the client has got it.
+    // Ignore send errors. `Https::open` logs the rejected plain HTTP connection, whether or not the
+    // client receives this response.
     let _ = builder.serve_connection(TokioIo::new(stream), service).await;
 }
 
@@ -303,7 +308,7 @@ async fn serve_socket(
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        // The server accepts root in any case, because root can open any socket.
+        // The root user is always allowed to connect, because root can open any socket anyway.
         let peer = stream.peer_cred().map(|peer| peer.uid());
         if !peer.is_ok_and(|peer| peer == uid || peer == 0) {
             web.app.refuse("other_uid");
@@ -364,8 +369,10 @@ async fn serve_connection<S>(
     }
 }
 
-/// Makes the refusal for requests on a connection above the limit. On a connection above the limit,
-/// the server answers only health requests.
+/// Builds the 503 response for a client that connects while the server is at its connection limit.
+/// Beyond its connection limit, the server accepts a few extra connections so that health checks
+/// keep working. These extra connections serve only health checks. Any other request gets the 503
+/// response.
 fn no_place() -> Response<Body> {
     let text = "all connections are busy: try again in a moment, or raise http.connections_max";
     let mut answer = plain_error(StatusCode::SERVICE_UNAVAILABLE, 8, text);

@@ -1,10 +1,10 @@
-//! The web layer, which converts HTTP requests into operations of the node's API, and their results
-//! into JSON. The node makes all decisions.
+//! The web layer translates HTTP requests into operations of the node's API, and serializes the
+//! results as JSON. The application logic is in the node, not in the web layer.
 //!
-//! Paths and fields are those of ChirpStack's REST API 4.20. Source: the `google.api.http`
-//! annotations in `api/proto/api` of repository chirpstack/chirpstack. Requests that only this
-//! server supports are under `/api/v1`. The limits of the web layer are in [`HttpSettings`]. The
-//! web layer counts every refused request by its reason.
+//! The paths and field names match version 4.20 of ChirpStack's REST API. Source: the
+//! `google.api.http` annotations in `api/proto/api` of the chirpstack/chirpstack repository.
+//! Endpoints that are specific to Tern are under `/api/v1`. [`HttpSettings`] defines the web
+//! layer's limits. The web layer counts rejected requests, grouped by reason.
 
 mod answer;
 mod backup;

@@ -1,6 +1,6 @@
-//! Generates the OpenAPI 3.0 description of the API. The description is made from the route table,
-//! so it contains every route. The schemas of the bodies are made from the types that the server
-//! reads and writes.
+//! Generates the OpenAPI 3.0 description of the API. The OpenAPI document is generated from the
+//! route table, so it covers every route. The body schemas are derived from the Rust types that the
+//! server serializes and deserializes.
 
 use std::sync::OnceLock;
 
@@ -11,9 +11,9 @@ use serde_json::{Map, Value, json};
 
 use super::route::{Form, Route, Shape};
 
-/// Suffix of the schema names for types in requests. Fields that are optional in a request are
-/// always present in an answer. A type that occurs in requests and in answers therefore needs two
-/// schemas.
+/// Suffix for the schema names of types that are used in requests. A field can be optional in a
+/// request but always present in a response. A type that is used in both requests and responses
+/// therefore needs two schemas.
 const INPUT: &str = "Input";
 
 /// The name and the meaning of each query parameter, for the OpenAPI document and the manual.
@@ -51,8 +51,8 @@ pub(super) const QUERY: [(&str, &str); 19] = [
     ("gatewayId", "Only this gateway, by its EUI."),
 ];
 
-/// Returns the OpenAPI document as text. The text is generated only once, because the routes of a
-/// program never change.
+/// Returns the OpenAPI document as text. The document is generated once and cached, because the
+/// routes never change at runtime.
 pub(super) fn text(routes: &[&Route]) -> Vec<u8> {
     static TEXT: OnceLock<String> = OnceLock::new();
     TEXT.get_or_init(|| document(routes).to_string()).clone().into_bytes()
@@ -139,7 +139,8 @@ fn in_path(name: &str) -> Value {
     json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})
 }
 
-/// Returns the description of a query parameter, as [`super::params::Params`] reads it.
+/// Returns the OpenAPI definition of a query parameter. The declared type matches the type that
+/// [`super::params::Params`] expects in the query string.
 fn in_query(name: &str) -> Value {
     let known = QUERY.iter().find(|(known, _)| *known == name);
     let meaning = known.map_or("", |(_, meaning)| *meaning);
@@ -160,12 +161,12 @@ fn in_query(name: &str) -> Value {
     json!({"name": name, "in": "query", "description": meaning, "schema": schema})
 }
 
-/// Returns the names in braces of a path.
+/// Returns the names of a path's parameters, such as `id` for `/api/tenants/{id}`.
 pub(super) fn names_in(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
 }
 
-/// Returns the kind of object to which a path belongs.
+/// Returns the OpenAPI tag for a path. The tag is the resource type, such as `devices`.
 pub(super) fn tag(path: &str) -> &str {
     let mut parts = path.split('/').filter(|part| !matches!(*part, "" | "api" | "v1" | "internal"));
     parts.next().unwrap_or("node")
@@ -183,7 +184,7 @@ fn operation_id(route: &Route) -> String {
     id
 }
 
-/// Returns the schema of an error, as `answer.rs` formats it.
+/// Returns the schema of the error responses that `answer.rs` produces.
 fn error() -> Value {
     let text = json!({"type": "string"});
     json!({
@@ -203,7 +204,8 @@ fn error() -> Value {
     })
 }
 
-/// The schemas of all answers, or the schemas of all requests.
+/// Generates JSON schemas. One instance generates the schemas for requests, and a separate instance
+/// generates the schemas for responses.
 struct Schemas(SchemaGenerator);
 
 impl Schemas {
@@ -221,7 +223,7 @@ impl Schemas {
         Self(settings.into_generator())
     }
 
-    /// Returns the schema of one body.
+    /// Returns the JSON schema of a request body or a response body.
     fn schema(&mut self, shape: Shape) -> Value {
         let mut schema = shape(&mut self.0);
         for transform in self.0.transforms_mut() {
@@ -237,16 +239,17 @@ fn refer_to_input(schema: &mut Schema) {
     }
 }
 
-/// Changes a schema into the form that code generators for clients support best.
+/// Rewrites a schema into the form that client code generators support best.
 fn simplify(schema: &mut Schema) {
-    // All default values are empty, 0 or false, as the introduction of the document says.
+    // Omit defaults from the schema. The introduction to the OpenAPI document already says that
+    // omitted fields default to empty, 0 or false.
     schema.remove("default");
     if let Some(Value::String(description)) = schema.get_mut("description") {
         *description = description.replace('\n', " ");
     }
     list_values(schema);
     allow_null(schema);
-    // OpenAPI 3.0 defines only two formats for whole numbers.
+    // OpenAPI 3.0 defines only two integer formats, `int32` and `int64`.
     let format = match schema.get("format").and_then(Value::as_str) {
         Some("int8" | "int16" | "uint8" | "uint16") => "int32",
         Some("uint32") => {
@@ -259,7 +262,7 @@ fn simplify(schema: &mut Schema) {
     schema.insert("format".to_owned(), format.into());
 }
 
-/// Replaces the schema of an enum by a text schema that lists the enum's values.
+/// Replaces an enum's `oneOf` schema with a string schema that lists the allowed values.
 fn list_values(schema: &mut Schema) {
     let Some(Value::Array(values)) = schema.get("oneOf") else { return };
     let names: Vec<Value> = values.iter().filter_map(|value| value.get("const").cloned()).collect();
@@ -277,9 +280,10 @@ fn list_values(schema: &mut Schema) {
     schema.insert("description".to_owned(), text.into());
 }
 
-/// Describes null without the type `null`, which OpenAPI 3.0 does not have. In a choice between a
-/// reference and null, null gets a schema of its own. The keyword `nullable` beside the reference
-/// would have no effect, because it extends only the `type` of the same schema. Source: OpenAPI
+/// Rewrites `anyOf` alternatives of type `null`, because OpenAPI 3.0 does not support that type.
+/// The replacement for `{"type": "null"}` is a schema that also accepts only null: it has the type
+/// `object`, `nullable: true` and `enum: [null]`. Putting `nullable` next to the value's `$ref`
+/// would not work, because `nullable` only applies to a `type` in the same schema. Source: OpenAPI
 /// 3.0.3, Schema Object.
 fn allow_null(schema: &mut Schema) {
     let Some(Value::Array(choices)) = schema.get_mut("anyOf") else { return };

@@ -1,4 +1,4 @@
-//! Reads the parameters of an HTTP request from its path, its query and its body.
+//! Parses the parameters of an HTTP request from its path, query string and body.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::json::camel_name;
 
-/// Maximum number of parameters in a query.
+/// Maximum number of parameters in a query string.
 const QUERY_PAIRS_MAX: usize = 64;
 
 /// The parameters of one HTTP request.
@@ -22,8 +22,9 @@ pub(super) struct Params {
 }
 
 impl Params {
-    /// Stores the parameters of a query. A name can be in camel case or in snake case. The text in
-    /// brackets, as in `tags[room]`, keeps its spelling.
+    /// Stores the parameters from a query string. Parameter names can be in camel case or snake
+    /// case. A map key in brackets, such as `room` in `tags[room]`, is stored without case
+    /// conversion.
     pub(super) fn set_query(&mut self, pairs: Vec<(String, String)>) -> Result<(), ApiError> {
         if pairs.len() > QUERY_PAIRS_MAX {
             return Err(ApiError::invalid("query", format!("at most {QUERY_PAIRS_MAX} values")));
@@ -36,8 +37,8 @@ impl Params {
         Ok(())
     }
 
-    /// Reads a map from the query, where each entry has the form `name[key]=value`. Source:
-    /// `runtime/query.go` of repository grpc-ecosystem/grpc-gateway.
+    /// Collects all query parameters of the form `name[key]=value` into a map. Source:
+    /// `runtime/query.go` in the grpc-ecosystem/grpc-gateway repository.
     fn map(&self, name: &str) -> Tags {
         let entry = |(pair, value): (&String, &String)| {
             let key = pair.strip_prefix(name)?.strip_prefix('[')?.strip_suffix(']')?;
@@ -46,17 +47,17 @@ impl Params {
         self.query.iter().filter_map(entry).collect()
     }
 
-    /// Returns the value of a name in the path.
+    /// Returns the value of the path parameter called `name`.
     pub(super) fn path(&self, name: &str) -> String {
         self.path.get(name).cloned().unwrap_or_default()
     }
 
-    /// Returns a query parameter as text; empty if it is missing.
+    /// Returns the value of a query parameter, or an empty string if the parameter is missing.
     pub(super) fn text(&self, name: &str) -> String {
         self.query.get(name).cloned().unwrap_or_default()
     }
 
-    /// Reads a whole number from the query, in any notation that the body of a request can use.
+    /// Parses an integer query parameter, accepting the same notations as in a request body.
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
         match self.query.get(name).map(String::as_str) {
             None | Some("") => Ok(None),
@@ -74,7 +75,7 @@ impl Params {
         })
     }
 
-    /// Reads a boolean parameter of the query.
+    /// Parses a boolean query parameter.
     pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.query.get(name).map(String::as_str) {
             None | Some("") => Ok(false),
@@ -83,9 +84,10 @@ impl Params {
         }
     }
 
-    /// Returns the sort order of a list. A client can choose a sort order by its name or by its
-    /// number. Source: `OrderBy` in `device.proto` and `gateway.proto` of repository
-    /// chirpstack/chirpstack, where number 1 is the EUI in both files.
+    /// Returns the sort order that the client requested for a list. A client can specify the sort
+    /// order by name or by numeric enum value. Source: `OrderBy` in `device.proto` and
+    /// `gateway.proto` in the chirpstack/chirpstack repository. The value 1 means "sort by EUI" for
+    /// devices as well as for gateways.
     fn order_by(&self) -> String {
         match self.text("orderBy").trim() {
             "0" => "NAME".to_owned(),
@@ -96,11 +98,12 @@ impl Params {
         }
     }
 
-    /// Reads which part of a list the client wants. If the request has no limit, the answer
-    /// contains only the total count, as ChirpStack's clients expect.
+    /// Parses the paging, filtering and sorting parameters of a list request. If the request has no
+    /// `limit`, the response contains only the total count, which is the behavior that ChirpStack
+    /// clients expect.
     pub(super) fn list(&self) -> Result<ListQuery, ApiError> {
-        // Refuse `multicastGroupId`. If the server ignored this parameter, the client would get all
-        // devices instead of those of the group.
+        // Reject the unsupported `multicastGroupId` filter. If the server ignored the filter, the
+        // client would receive all devices instead of only the multicast group's devices.
         if !self.text("multicastGroupId").trim().is_empty() {
             let why = "multicast groups are not supported: leave this out to get all";
             return Err(ApiError::invalid("multicastGroupId", why));
@@ -122,8 +125,9 @@ impl Params {
         })
     }
 
-    /// Reads which events the client wants. Without `after`, a client gets only new events if it
-    /// sets `wait`, and all stored events if it does not.
+    /// Parses the query parameters of a request for events. If the client sets neither `after` nor
+    /// `wait`, the response starts at the oldest stored event. If the query has a `wait` parameter
+    /// but no `after` parameter, the client receives only events that occur after the request.
     pub(super) fn events(&self) -> Result<EventFilter, ApiError> {
         let after = self.number("after")?;
         let wait = self.flag("wait")?;
@@ -136,8 +140,8 @@ impl Params {
         })
     }
 
-    /// Reads which lines of the live view the client wants. Without `after`, a client gets only new
-    /// lines if it sets `wait`, and all stored lines if it does not.
+    /// Parses the query parameters of a request for the live view, which shows the node's activity
+    /// in real time. The `after` and `wait` parameters work as they do in `Self::events`.
     pub(super) fn watch(&self) -> Result<WatchFilter, ApiError> {
         let after = self.number("after")?;
         let wait = self.flag("wait")?;
@@ -149,15 +153,16 @@ impl Params {
         })
     }
 
-    /// Reads which events about cluster members the client wants. Without `after`, a client gets
-    /// only new events if it sets `wait`, and all stored events if it does not.
+    /// Parses the query parameters of a request for cluster membership events. The `after` and
+    /// `wait` parameters work as they do in `Self::events`.
     pub(super) fn members(&self) -> Result<MemberFilter, ApiError> {
         let after = self.number("after")?;
         let wait = self.flag("wait")?;
         Ok(MemberFilter { after: if wait { after } else { Some(after.unwrap_or(0)) }, wait })
     }
 
-    /// Reads one field of the body. If the field is missing, returns the default value.
+    /// Deserializes one field of the request body. If the field is missing, the type's default
+    /// value is returned.
     ///
     /// * Errors: the field has a value of the wrong type.
     pub(super) fn part<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, ApiError> {
@@ -168,7 +173,7 @@ impl Params {
         }
     }
 
-    /// Reads a required field of the body.
+    /// Deserializes a required field of the request body.
     pub(super) fn needed<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, ApiError> {
         if !self.body.contains_key(name) {
             let why = format!("this is missing: {{\"{name}\": {{..}}}} is the form of the body");
@@ -177,7 +182,7 @@ impl Params {
         self.part(name)
     }
 
-    /// Reads the complete body as one value.
+    /// Deserializes the entire request body as one value.
     pub(super) fn whole<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         tolerant_json::read(&Value::Object(self.body.clone()))
             .map_err(|error| ApiError::invalid("body", error.to_string()))

@@ -1,9 +1,11 @@
-//! Limits the number of TCP connections, and decides which one to close at the limit.
+//! Limits the number of TCP connections, and chooses which connection to close when the limit is
+//! reached.
 //!
-//! Load balancers and operators must always be able to connect to a node. At the limit, the server
-//! therefore accepts a new connection, and closes the connection that has been idle longest. Idle
-//! means that the connection has no request in progress. If no connection is idle, the server
-//! accepts a few more connections, on which clients can only ask for the node's health.
+//! Load balancers and operators must always be able to connect to a node. When the connection limit
+//! is reached, the server therefore makes room for a new client by closing the longest-idle
+//! connection. A connection is idle when it has no request in progress. If every connection is
+//! busy, the server still accepts a few extra connections beyond the limit. These extra connections
+//! can only be used for health checks.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -15,11 +17,11 @@ use axum::body::{Body, Bytes, HttpBody};
 use hyper::body::{Frame, SizeHint};
 use tokio::sync::oneshot;
 
-/// Number of additional connections that are accepted above the normal limit. Connections above the
-/// normal limit accept only health requests.
+/// Number of extra connections that the server accepts beyond its connection limit, for health
+/// checks only.
 const FOR_HEALTH: usize = 16;
 
-/// All TCP connections of the web layer, and their limit.
+/// Tracks the web layer's open TCP connections and enforces the connection limit.
 #[derive(Debug)]
 pub(super) struct Places {
     limit: usize,
@@ -35,30 +37,34 @@ struct Taken {
 /// The state of one TCP connection.
 #[derive(Debug)]
 struct Guest {
-    /// Time at which the connection became idle, or `None` while a request is being answered.
+    /// The time at which the connection became idle, or `None` while a request is in progress.
     idle_since: Option<Instant>,
-    /// Closes the connection when this sender is dropped.
+    /// Dropping this sender closes the connection.
     _end: oneshot::Sender<()>,
 }
 
-/// One of the limited places for TCP connections, which becomes free when this value is dropped.
+/// A connection slot, which counts against the connection limit. Dropping this value frees the
+/// slot.
 #[derive(Debug)]
 pub(super) struct Place {
     places: Arc<Places>,
     number: u64,
-    /// Whether the connection exceeds the limit and therefore accepts only health requests.
+    /// True if this connection exceeds the server's connection limit. Such a connection can only be
+    /// used for health checks.
     pub(super) is_for_health: bool,
 }
 
-/// The decision about a new TCP connection.
+/// The decision on whether to accept a new TCP connection.
 pub(super) enum Coming {
     /// The new connection is accepted. The server must close this connection when the
     /// [`oneshot::Receiver`] completes.
     Welcome(Place, oneshot::Receiver<()>),
-    /// The new connection is accepted, and an idle one is closed instead. The server must close the
-    /// new connection later, when the [`oneshot::Receiver`] completes.
+    /// The server is at its connection limit, so it closes an idle connection and accepts the new
+    /// one. The new connection can later be evicted too. The server must close the new connection
+    /// when the [`oneshot::Receiver`] completes.
     InsteadOfAnother(Place, oneshot::Receiver<()>),
-    /// The connection is refused, because all open connections are busy.
+    /// The new connection is rejected, because the connection limit is reached and all open
+    /// connections are busy.
     Refused,
 }
 
@@ -71,7 +77,8 @@ impl Places {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Accepts or refuses a new connection. At the limit, closes an idle connection to make room.
+    /// Accepts or rejects a new connection. If the connection limit is reached, this method closes
+    /// an idle connection to make room.
     pub(super) fn take(self: &Arc<Self>) -> Coming {
         let mut taken = self.taken();
         let mut ended = None;
@@ -105,8 +112,9 @@ impl Places {
 }
 
 impl Place {
-    /// Marks the connection as busy as long as the returned guard exists. The guard is part of the
-    /// answer's body, so the connection is busy until the body is sent.
+    /// Marks the connection as having a request in progress until the returned guard is dropped.
+    /// Keep the returned guard alive by storing it in the response body. The connection then stays
+    /// marked as busy until the whole response has been sent.
     pub(super) fn work(&self) -> AtWork {
         self.places.note(self.number, None);
         AtWork { places: Arc::clone(&self.places), number: self.number }
@@ -119,7 +127,8 @@ impl Drop for Place {
     }
 }
 
-/// Marks a connection as busy until this value is dropped.
+/// A guard that is held while a connection serves a request. Dropping the guard marks the
+/// connection as idle.
 pub(super) struct AtWork {
     places: Arc<Places>,
     number: u64,
@@ -131,7 +140,8 @@ impl Drop for AtWork {
     }
 }
 
-/// The body of an HTTP answer. Until the body is sent completely, the connection counts as busy.
+/// The body of an HTTP response. The connection stays marked as busy until the whole body has been
+/// sent.
 pub(super) struct Answer {
     body: Body,
     _work: Option<AtWork>,

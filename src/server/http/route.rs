@@ -1,4 +1,5 @@
-//! Defines the entries of the route table. Each entry maps a method and a path to an API operation.
+//! Defines the entries of the route table. Each route maps an HTTP method and a path to an API
+//! operation.
 
 use node::api::{ApiError, Operation};
 use schemars::{Schema, SchemaGenerator};
@@ -15,7 +16,7 @@ pub(super) enum Verb {
 }
 
 impl Verb {
-    /// Returns the name of the method in OpenAPI.
+    /// Returns the lowercase method name that OpenAPI uses.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Get => "get",
@@ -25,28 +26,30 @@ impl Verb {
         }
     }
 
-    /// Reports whether requests with this method have a body.
+    /// Returns whether requests with this method have a body.
     pub(super) const fn has_body(self) -> bool {
         matches!(self, Self::Post | Self::Put)
     }
 }
 
-/// The form in which the web layer sends an answer.
+/// The format of a route's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     /// A JSON body.
     Json,
-    /// A JSON body about the node's health, with status 200 or 503.
+    /// A JSON body that reports the node's health, with status 200 or 503.
     Health,
-    /// The members of the cluster, in the format of lorawan-server.
+    /// The list of cluster members, in the format used by the lorawan-server project.
     Servers,
-    /// Metrics in the text format of Prometheus.
+    /// Metrics in the Prometheus text format.
     Metrics,
-    /// A JSON body with events, or a WebSocket with events if the client asks for it.
+    /// A list of events as JSON. If the client requests a WebSocket upgrade, the events are
+    /// streamed instead.
     Events,
     /// A stream of events that continues until the client disconnects.
     EventStream,
-    /// A stream of lines of the live view that continues until the client disconnects.
+    /// A real-time stream of the node's activity, as shown by `tern watch`. The stream continues
+    /// until the client disconnects.
     WatchStream,
     /// The OpenAPI description of all routes.
     OpenApi,
@@ -54,8 +57,8 @@ pub(super) enum Form {
     Backup,
 }
 
-/// A function that makes the schema of a body. The generator collects the schemas of all types in
-/// the body.
+/// A function that generates the schema of a request or response body. The `SchemaGenerator`
+/// argument collects the schemas of all types that the body uses.
 pub(super) type Shape = fn(&mut SchemaGenerator) -> Schema;
 
 /// One entry of the route table.
@@ -63,25 +66,25 @@ pub(super) type Shape = fn(&mut SchemaGenerator) -> Schema;
 pub(super) struct Route {
     /// HTTP method of the route.
     pub(super) verb: Verb,
-    /// Path of the route, with names in braces for its variable parts.
+    /// The route's path, with path parameters in braces.
     pub(super) path: &'static str,
-    /// Description of the route for people, in one sentence.
+    /// A one-sentence, human-readable description of the route.
     pub(super) summary: &'static str,
     /// Names of the query parameters.
     pub(super) query: &'static [&'static str],
     /// Schema of the request body, if the route accepts a body.
     pub(super) request: Option<Shape>,
-    /// Schema of the answer.
+    /// Schema of the response body.
     pub(super) response: Shape,
-    /// The form in which the answer is sent.
+    /// The format of the response.
     pub(super) form: Form,
-    /// Whether clients can use the route without a login.
+    /// Whether clients can call the route without authentication.
     pub(super) is_public: bool,
-    /// Makes the API operation from the parameters of a request.
+    /// Builds the API operation from a request's parameters.
     pub(super) build: fn(&Params) -> Result<Operation, ApiError>,
 }
 
-/// Makes a route with a JSON answer and without query parameters.
+/// Creates a route that has a JSON response and no query parameters.
 pub(super) const fn route(
     verb: Verb,
     path: &'static str,
@@ -110,13 +113,13 @@ impl Route {
         self
     }
 
-    /// Sets the form of the route's answer.
+    /// Sets the route's response format.
     pub(super) const fn form(mut self, form: Form) -> Self {
         self.form = form;
         self
     }
 
-    /// Allows calls of the route without a login.
+    /// Allows clients to call the route without authentication.
     pub(super) const fn public(mut self) -> Self {
         self.is_public = true;
         self

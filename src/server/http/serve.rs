@@ -1,4 +1,4 @@
-//! Answers HTTP requests: identifies the caller, reads the request, and calls the node.
+//! Handles HTTP requests: identifies the caller, parses the request, and calls the node.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -24,30 +24,33 @@ use super::route::{Form, Route, Verb};
 use super::{backup, openapi, servers, socket, stale, stream, table, table_cluster, table_own};
 use crate::handle::{CallResult, NodeHandle};
 
-/// Longest body of a request, in bytes.
+/// Maximum size of a request body, in bytes.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
-/// Time limit for the node to answer. After the time limit, the outcome of a change is unknown.
+/// Timeout for an API call to the node. If a write request times out, it is unknown whether the
+/// change was applied.
 const CALL_TIME_MAX: Duration = Duration::from_secs(30);
-/// Time after which a call with `wait` gets an empty page if nothing has happened.
+/// Timeout for a long-polling request (a request with `wait`). If no event occurs before the
+/// timeout, the response is an empty page.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(25);
 
 /// The listener through which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The request arrived over TCP from this address.
+    /// The request arrived over TCP from this IP address.
     Network(IpAddr),
-    /// The request arrived over the Unix socket in the data folder, from the server's own user or
-    /// from root.
+    /// The request arrived over the Unix socket in the data folder. The client runs either as the
+    /// same user as the server or as root.
     Socket,
 }
 
-/// Data that every HTTP request needs.
+/// State that is shared by all HTTP request handlers.
 #[derive(Debug)]
 pub(super) struct App {
     pub(super) node: NodeHandle,
     pub(super) counts: Counts,
     pub(super) routes: Vec<Arc<Route>>,
-    /// Path of the data folder, whose disk `/api/servers` shows.
+    /// Path of the data folder. `/api/servers` reports the usage of the disk that holds this
+    /// folder.
     pub(super) data: Option<PathBuf>,
     body_time_max: Duration,
     /// How long a WebSocket can be idle before the server sends a ping.
@@ -69,8 +72,8 @@ impl App {
         Arc::new(Self { node, counts: Counts::default(), routes, data, body_time_max, ping_every })
     }
 
-    /// Counts a refusal, and shows it in the live view from time to time. Ordinary refusals like
-    /// `not_found` are counted but not shown.
+    /// Counts a rejected request, and reports it in the node's activity feed (the live view),
+    /// subject to a rate limit. Routine errors such as `not_found` are only counted, not reported.
     pub(super) fn refuse(&self, reason: &'static str) {
         self.counts.refused(reason);
         if matches!(reason, "not_found" | "already_exists" | "conflict" | "connection_broken") {
@@ -79,8 +82,8 @@ impl App {
         if let Some(count) = self.counts.tell(reason) {
             let node = self.node.clone();
             let reason = reason.replace('_', " ");
-            // The refused request does not wait until the live view shows the refusal. If the task
-            // fails, one line is missing in the live view.
+            // Send the report to the node from a separate task, so that the HTTP response is not
+            // delayed. Ignore errors: at worst, the node's activity feed misses one line.
             tokio::spawn(async move {
                 let note = Operation::NoteRefusals { reason, count };
                 let _ = node.call(Credentials::Local, note).await;
@@ -89,7 +92,7 @@ impl App {
     }
 }
 
-/// Makes an axum router with all routes of the API.
+/// Builds an axum router with all API routes.
 pub(super) fn router(app: &Arc<App>) -> Router {
     let mut router = Router::new();
     for route in &app.routes {
@@ -137,12 +140,12 @@ async fn answer(app: Arc<App>, route: Arc<Route>, request: Request<Body>) -> Res
     response
 }
 
-/// A valid request, with the API operation that it asks for.
+/// A validated request, together with the API operation that it maps to.
 pub(super) struct Asked {
     pub(super) credentials: Credentials,
     pub(super) operation: Operation,
     pub(super) is_sse: bool,
-    /// The means to turn the connection into a WebSocket, if the client has asked for it.
+    /// The handle for upgrading the connection to a WebSocket, if the client requested an upgrade.
     pub(super) upgrade: Option<WebSocketUpgrade>,
 }
 
@@ -182,8 +185,8 @@ async fn translate(app: &App, route: &Route, request: Request<Body>) -> Result<A
     let accepts = parts.headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let is_sse = accepts.is_some_and(|accept| accept.contains("text/event-stream"));
     let operation = (route.build)(&params)?;
-    // The server counts wrong passwords by IP address, even if the request also contains valid
-    // credentials.
+    // Identify a login attempt by its IP address and ignore any bearer token, so that wrong
+    // passwords are always counted per address.
     if let (Operation::Login { .. }, Some(Origin::Network(from))) = (&operation, origin) {
         credentials = Credentials::Stranger(from);
     }
@@ -214,9 +217,9 @@ async fn read_body(
     }
 }
 
-/// Returns the credentials of a request. Tokens are valid on TCP connections and on the Unix
-/// socket. A request without a token counts as one from the local operator if it arrives over the
-/// Unix socket.
+/// Extracts the credentials from a request. Bearer tokens are accepted both over TCP and over the
+/// Unix socket. A request that arrives over the Unix socket without a token is treated as coming
+/// from the local operator.
 fn credentials(headers: &HeaderMap, origin: Option<Origin>) -> Result<Credentials, ApiError> {
     let given = headers.get(header::AUTHORIZATION);
     let given = given.or_else(|| headers.get("grpc-metadata-authorization"));
@@ -269,7 +272,7 @@ async fn execute(app: &Arc<App>, route: &Route, asked: Asked) -> Response<Body> 
     answer
 }
 
-/// Returns the HTTP answer for the result of a call.
+/// Converts the result of an API call into an HTTP response.
 fn answer_to(app: &Arc<App>, route: &Route, result: CallResult) -> Response<Body> {
     match result {
         Err(error) => {
@@ -295,8 +298,8 @@ fn answer_to(app: &Arc<App>, route: &Route, result: CallResult) -> Response<Body
     }
 }
 
-/// Returns the answer for a call with `wait` when nothing new has happened in time; `None` for a
-/// call without `wait`.
+/// Builds the empty response that a long-polling client receives when its request times out.
+/// Returns `None` if the request does not set the `wait` parameter.
 #[expect(clippy::wildcard_enum_match_arm, reason = "three operations wait, all others do not")]
 fn waits_from(operation: &Operation) -> Option<Value> {
     match operation {

@@ -1,18 +1,19 @@
-//! Lists the members of the cluster in the format of lorawan-server. The node that answers adds its
-//! own memory, disk and alerts. Members that are down are marked as disconnected.
+//! Lists the cluster members in the format used by the lorawan-server project. The node that
+//! handles the request reports memory usage, disk usage and resource alerts only for itself.
+//! Members that are down are marked as disconnected.
 //!
-//! Source: repository gotthardp/lorawan-server, `src/lorawan_admin_servers.erl`. lorawan-server has
-//! no alert `raft_no_leader`.
+//! Source: `src/lorawan_admin_servers.erl` in the gotthardp/lorawan-server repository. Tern adds
+//! one alert of its own, `raft_no_leader`.
 
 use std::path::Path;
 
 use node::api::wire::{ClusterInfo, MemberInfo};
 use serde_json::{Value, json};
 
-/// If more than this percentage of the memory or the disk is in use, the list contains an alert.
+/// A node reports an alert when its memory usage or disk usage exceeds this percentage.
 const ALMOST_FULL_PERCENT: u64 = 80;
 
-/// Returns an entry of the list whose values are all empty.
+/// Returns a template for one item in the `/api/servers` response, with all fields empty.
 pub(super) fn sample() -> Value {
     json!({"sname": "", "router_perf": [], "modules": {}, "memory": {}, "disk": [],
         "health_alerts": [], "health_decay": 0})
@@ -20,7 +21,7 @@ pub(super) fn sample() -> Value {
 
 /// Returns the list of all members of the cluster.
 ///
-/// * `data`: the data folder, whose disk is shown.
+/// * `data`: the data folder. The response reports the usage of the disk that holds this folder.
 pub(super) fn list(cluster: &ClusterInfo, data: Option<&Path>) -> Value {
     let one = |member: &MemberInfo| {
         let own = member.node_id == cluster.node_id;
@@ -49,7 +50,7 @@ pub(super) fn list(cluster: &ClusterInfo, data: Option<&Path>) -> Value {
     Value::Array(cluster.members.iter().map(one).collect())
 }
 
-/// The memory of this computer, in bytes.
+/// Memory statistics of this machine, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Memory {
     total: u64,

@@ -1,11 +1,12 @@
-//! Sends events over a WebSocket as they arrive. Each message is one JSON text. The stream
-//! continues until the client disconnects.
+//! Streams events to a client over a WebSocket as they occur. Each WebSocket message is one JSON
+//! document. The stream continues until the client disconnects.
 //!
-//! The filter and the credentials are those of `GET /api/v1/events`. A client that reconnects with
-//! its last `sequence` as `after` gets each event exactly once. The web layer requests the next
-//! page from the node only after the client has accepted the previous one. If a client does not
-//! read, the web layer closes the connection with code 1013. If the node cannot continue, the web
-//! layer closes all connections with code 1012.
+//! The WebSocket uses the same filter parameters and credentials as `GET /api/v1/events`. A client
+//! receives each event exactly once if, on reconnecting, it passes the last `sequence` it received
+//! as the `after` parameter. The web layer requests the next page of events from the node only
+//! after the previous page has been written to the client. If a client stops reading, the web layer
+//! closes the connection with code 1013. If the node can no longer serve events, for example during
+//! shutdown, the web layer closes all WebSockets with code 1012.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,21 +20,23 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::answer::{error_answer, plain_error};
 use super::serve::{App, Asked};
 
-/// The server drops a client that has left this many consecutive pings unanswered. The client's
-/// silence alone proves nothing, because the server sends no pings while events flow.
+/// The server drops a client that has left this many consecutive pings unanswered. The client only
+/// sends pongs, and the server does not ping the client while events are flowing. A plain idle
+/// timeout would therefore drop a healthy client that is busy receiving events.
 const PINGS_UNANSWERED_MAX: u32 = 2;
-/// Time limit for a client to accept a message.
+/// Timeout for sending one message to a client.
 const SEND_MAX: Duration = Duration::from_secs(10);
-/// Time limit for a client to accept the last messages and the close reason.
+/// Timeout for sending the remaining messages and the close frame to a client.
 const CLOSE_GRACE: Duration = Duration::from_secs(10);
-/// Pause after an empty page. The pause prevents a busy loop while the next event is not on the
-/// disk yet.
+/// How long to pause after the node returns a page with no events. The pause prevents a busy loop
+/// while the next event is still being written to disk.
 const EMPTY_PAUSE: Duration = Duration::from_millis(100);
-/// Pause before the server asks the node again after a temporary error.
+/// Delay before the server retries a request to the node after a temporary error.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// Longest message from a client, in bytes. Clients need not send any messages.
+/// Maximum size of a message from a client, in bytes. The event stream is one-way, so a client
+/// never has to send data messages.
 const INCOMING_BYTES_MAX: usize = 4_096;
-/// Maximum number of bytes in messages that can wait in this process for one client.
+/// Maximum size of the write buffer for one client, in bytes.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
 struct Feed {
@@ -42,23 +45,25 @@ struct Feed {
     operation: Operation,
 }
 
-/// The reason why a WebSocket connection ends.
+/// The reason why a WebSocket connection ended.
 enum End {
     /// The client has disconnected or cannot be reached.
     Gone,
-    /// The server closes the connection, and sends this code and this reason to the client.
+    /// The server closes the connection, and sends the given close code and reason to the client.
     Close(u16, String),
 }
 
-/// Starts to send events. A client without permission to read events gets an ordinary HTTP error.
+/// Upgrades the connection to a WebSocket and starts streaming events. A client without permission
+/// to read events receives an ordinary HTTP error response.
 pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
     let Asked { credentials, operation, upgrade, .. } = asked;
     let Some(upgrade) = upgrade else {
         return plain_error(axum::http::StatusCode::BAD_REQUEST, 3, "this is no WebSocket");
     };
     let mut feed = Feed { app: Arc::clone(app), credentials, operation };
-    // The request for the first page fails if the client is not allowed to read events. The first
-    // page also sets the position in the event log from which the client gets further events.
+    // Fetch the first page of events before switching to the WebSocket protocol, so that an
+    // unauthorized client gets an HTTP error. This first fetch also determines where in the event
+    // log the stream begins.
     let first = match feed.first_page().await {
         Ok(first) => first,
         Err(error) => {
@@ -85,8 +90,9 @@ impl Feed {
         }
     }
 
-    /// Returns the events that already exist. If the node is still catching up with the log, the
-    /// client gets the existing events later.
+    /// Fetches the events that are already stored, without waiting for new events. If the node is
+    /// still catching up with the Raft log, this method returns no events instead of failing. The
+    /// stored events are then sent later.
     async fn first_page(&mut self) -> Result<Vec<String>, ApiError> {
         self.wait(false);
         let first = match self.page().await {
@@ -133,7 +139,8 @@ impl Feed {
         }
     }
 
-    /// Waits for the next page of events. While waiting, also handles messages from the client.
+    /// Waits for the next page of events. While waiting, this method also handles messages from the
+    /// client.
     async fn next_page(
         &mut self,
         socket: &mut WebSocket,
@@ -150,8 +157,8 @@ impl Feed {
             };
             match word {
                 Ok(Some(Ok(Message::Close(_)) | Err(_)) | None) => return Err(End::Gone),
-                // Axum answers pings automatically. The server ignores the content of all client
-                // messages.
+                // Axum replies to pings automatically. Any message on this WebSocket proves that
+                // the client is alive; its content is ignored.
                 Ok(Some(Ok(
                     Message::Text(_) | Message::Binary(_) | Message::Ping(_) | Message::Pong(_),
                 ))) => *unanswered = 0,

@@ -1,6 +1,7 @@
-//! Answers reading requests even if there is no majority. The node then answers from its own state,
-//! which may be outdated. A header marks each answer that may be outdated. Operators need answers
-//! most when the other nodes are lost.
+//! Serves read-only requests even when the node has no quorum. Without a quorum, the node responds
+//! from its local state, which might be stale. An HTTP header marks each response that might be
+//! stale. A node that is cut off from its cluster is exactly the node that an operator needs to
+//! inspect, so stale data is better than an error.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -10,15 +11,15 @@ use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
 use super::serve::Asked;
 use crate::handle::{CallResult, NodeHandle};
 
-/// The header that marks a possibly outdated answer.
+/// The HTTP header that marks a response as possibly stale.
 pub(crate) const HEADER: &str = "x-stale";
-/// How long a request waits for a majority before it gets an outdated answer. After the loss of a
-/// leader, a cluster needs about a second to elect a new leader.
+/// How long a read request waits for a quorum before falling back to the node's local state, which
+/// might be stale. After a leader fails, the cluster needs about a second to elect a new leader.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Pause between two attempts.
+/// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A request that the node can answer from its own state.
+/// A read-only request that the node can serve from its local state.
 pub(super) struct Question {
     credentials: Credentials,
     operation: Operation,
@@ -26,7 +27,7 @@ pub(super) struct Question {
 }
 
 impl Question {
-    /// Returns a copy of the request, if the request only reads.
+    /// Copies a read-only request so that it can be retried. Returns `None` for any other request.
     pub(super) fn of(asked: &Asked) -> Option<Self> {
         asked.operation.only_reads().then(|| Self {
             credentials: asked.credentials.clone(),
@@ -35,10 +36,10 @@ impl Question {
         })
     }
 
-    /// Repeats the request until there is a majority or [`PATIENCE`] has passed.
+    /// Retries the request until the node has a quorum or [`PATIENCE`] has elapsed.
     ///
-    /// * `error`: the error of the first attempt.
-    /// * Returns the answer, and whether the answer may be outdated.
+    /// * `error`: the error that the first attempt returned.
+    /// * Returns the response, and a flag that is `true` if the response might be stale.
     pub(super) async fn answer(self, node: &NodeHandle, error: ApiError) -> (CallResult, bool) {
         let Self { credentials, operation, since } = self;
         let mut error = error;
@@ -61,8 +62,9 @@ impl Question {
     }
 }
 
-/// Returns whether the node has had no majority for longer than [`PATIENCE`]. Further waiting is
-/// then of no use.
+/// Returns whether the node has been without a quorum for longer than [`PATIENCE`]. That timeout is
+/// long enough for a normal leader election. After the timeout, the node serves read requests from
+/// its local state without waiting for a quorum.
 async fn is_long_cut_off(node: &NodeHandle) -> bool {
     let asked = node.call(Credentials::Local, Operation::GetCluster).await;
     let Ok(Outcome::Cluster(info)) = asked else { return false };

@@ -1,6 +1,7 @@
-//! Streams events or lines of the live view until the client disconnects. The web layer asks the
-//! node for the next page only after the client has accepted the previous page. The server
-//! therefore never buffers many events for a slow client.
+//! Streams the event log, or the node's activity feed (the live view), until the client
+//! disconnects. The web layer requests the next page of items from the node only after the previous
+//! page has been written to the client. This backpressure keeps the server from buffering many
+//! events for a slow client.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -16,11 +17,11 @@ use serde::Serialize;
 use super::answer::{error_answer, with_type};
 use super::serve::{App, Asked};
 
-/// Time without new data after which the server sends an empty line, so that proxies keep the
-/// connection open.
+/// If the stream has been idle for this long, the server sends an empty line so that proxies keep
+/// the connection open.
 const QUIET_MAX: Duration = Duration::from_secs(15);
-/// Pause after an empty page. The pause prevents a busy loop while the next event is not on the
-/// disk yet.
+/// How long to pause after the node returns an empty page of results. The pause prevents a busy
+/// loop while the next event is still being written to disk.
 const EMPTY_PAUSE: Duration = Duration::from_millis(100);
 
 struct Pages {
@@ -33,7 +34,8 @@ struct Pages {
     ended: bool,
 }
 
-/// Starts a stream. A client without permission to read gets an ordinary HTTP error.
+/// Starts a streaming response. A client without read permission receives an ordinary HTTP error
+/// response.
 pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
     let mut pages = Pages {
         app: Arc::clone(app),
@@ -43,8 +45,8 @@ pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
         ready: VecDeque::new(),
         ended: false,
     };
-    // The node refuses the request for the first page if the client is not allowed to read events.
-    // The first page also sets the position from which the client gets further events or lines.
+    // Fetch the first page of results before sending the response headers, so that an unauthorized
+    // client gets an HTTP error status. This first fetch also determines where the stream begins.
     if let Err(error) = pages.first_page().await {
         app.refuse(error.reason());
         return error_answer(&error);
@@ -58,7 +60,7 @@ pub(super) async fn answer(app: &Arc<App>, asked: Asked) -> Response<Body> {
 }
 
 impl Pages {
-    /// Asks the node for the first page without waiting for new events.
+    /// Fetches the items that the node has already stored, without waiting for new ones.
     async fn first_page(&mut self) -> Result<(), ApiError> {
         self.set_wait(false);
         self.ask().await?;

@@ -1,5 +1,5 @@
-//! The routes that this server has in common with ChirpStack's REST API. A body contains its object
-//! in a field that is named after the object's type, like `{"device": {..}}`.
+//! Defines the HTTP endpoints that Tern shares with ChirpStack's REST API. Request and response
+//! bodies wrap each resource in a field named after its type, as in `{"device": {..}}`.
 
 use node::Secret;
 use node::api::wire::{
@@ -45,8 +45,8 @@ pub(super) fn list_of<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema 
     schema::<List<T>>(generator)
 }
 
-/// Returns the schema of a body with a single field that is named after the object's type, like
-/// `{"tenantUser": {..}}`.
+/// Returns the schema of a JSON object that wraps a `T` in a single field. The field is named after
+/// the type, as in `{"tenantUser": {..}}`.
 pub(super) fn wrapped<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     let of_type = T::schema_name();
     let mut letters = of_type.chars();
@@ -103,7 +103,7 @@ fn device_keys(params: &Params) -> Result<DeviceKeys, ApiError> {
     with_path(params, "deviceKeys", "devEui", |one: &mut DeviceKeys, id| one.dev_eui = id)
 }
 
-/// Returns all routes that ChirpStack's REST API also has.
+/// Returns the HTTP routes that are compatible with ChirpStack's REST API.
 pub(super) fn field_routes() -> Vec<Route> {
     let mut routes = tenants();
     routes.extend(users());

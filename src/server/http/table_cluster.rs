@@ -1,5 +1,5 @@
-//! The routes that manage the cluster. This server's own routes are under `/api/v1`. The routes
-//! under `/api/servers` are for tools that were written for lorawan-server.
+//! The HTTP routes for managing the cluster. Tern's native routes are under `/api/v1`. The
+//! `/api/servers` endpoints provide compatibility with the API of the lorawan-server project.
 
 use node::api::wire::{
     ClusterInfo, ClusterSettings, DiscoveryInfo, Empty, MembershipAnswer, PartitionInfo,
@@ -13,19 +13,22 @@ use super::route::{Form, Route, Verb, route};
 use super::servers;
 use super::table::schema;
 
-/// The answer to a request that would set another node's data aside but lacks `confirm`.
+/// The error message that `POST /api/servers` returns unless the request sets `confirm`. The
+/// request needs confirmation because it makes another node abandon its own data and join this
+/// cluster.
 const WARNING: &str = "Database on the node you enter will be DELETED, then it will be attached to \
     this server! (It is set aside in that node's data folder.) To go on, add \
     \"confirm\": true";
 
-/// A request to add a node to the cluster of the node that answers.
+/// A request to add another node to this cluster.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["sname", "confirm"]))]
 struct AttachNode {
     /// The joining node, as `name@host` or `name@host:port`.
     sname: String,
-    /// The value true confirms that the data of the joining node is set aside.
+    /// Set this field to true to confirm that this cluster's data will replace the data on the
+    /// joining node. The old data is archived in that node's data folder.
     confirm: bool,
 }
 
@@ -36,7 +39,9 @@ struct AttachNode {
 struct JoinNode {
     /// The other node, as `name@host`, `name@host:port` or `host:port`.
     node: String,
-    /// Whether the data of this node's devices can be set aside.
+    /// Set this field to true to let this node join another cluster even though it has registered
+    /// devices. Otherwise, a node with devices refuses to join. This node's devices are not copied
+    /// to the cluster that it joins. This node's old data is archived, not deleted.
     discard_local: bool,
 }
 
@@ -45,23 +50,24 @@ struct JoinNode {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["node"]))]
 struct RemoveNode {
-    /// Name or raft id of the member to remove.
+    /// Name or Raft ID of the member to remove.
     node: String,
 }
 
-/// The request of an operator to recover a node whose cluster is lost.
+/// A request to recover a node after the majority of its cluster has been permanently lost.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["acceptDataLoss"]))]
 struct Recovery {
-    /// Must be true: what only the lost nodes knew is gone.
+    /// This field must be true. It confirms that you accept losing any data that was stored only on
+    /// the lost nodes.
     accept_data_loss: bool,
-    /// Whether all devices must activate again.
+    /// Whether to end all device sessions, so that every device must activate again.
     end_sessions: bool,
 }
 
-/// Returns the schema of the list that [`servers::list`] makes. Only the answering node reports its
-/// memory and disk.
+/// Returns the schema of the server list that [`servers::list`] produces. Only the entry for the
+/// responding node includes memory and disk usage.
 fn server_list(_: &mut SchemaGenerator) -> Schema {
     let number = json!({"type": "integer", "format": "int64"});
     let text = json!({"type": "string"});
@@ -90,7 +96,7 @@ fn named(node: String, field: &str) -> Result<String, ApiError> {
     Ok(node)
 }
 
-/// Returns all routes that manage the cluster.
+/// Returns all HTTP routes for managing the cluster.
 pub(super) fn cluster_routes() -> Vec<Route> {
     let mut routes = servers();
     routes.extend(views());

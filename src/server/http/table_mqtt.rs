@@ -1,4 +1,4 @@
-//! The routes about the clients, sessions and route table of the MQTT broker.
+//! The HTTP endpoints for managing the MQTT broker's clients, sessions and routing table.
 
 use node::api::Operation as O;
 use node::api::wire::{Empty, MqttClients, MqttRoutes, MqttSession, RouteCheck};

@@ -1,5 +1,5 @@
-//! The routes that only this server has. These routes are under `/api/v1`, except those for health,
-//! for metrics and for the description of the API.
+//! The HTTP routes that are specific to Tern rather than part of ChirpStack's API. These routes are
+//! under `/api/v1`, except for the health checks, the metrics and the OpenAPI document.
 
 use node::Secret;
 use node::api::Operation as O;
@@ -35,7 +35,7 @@ fn file(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "string", "format": "binary"})
 }
 
-/// Returns all routes that only this server has.
+/// Returns the HTTP routes that Tern adds to ChirpStack's API.
 pub(super) fn own_routes() -> Vec<Route> {
     let mut routes = plain();
     routes.extend(events());
@@ -59,7 +59,7 @@ fn plain() -> Vec<Route> {
         route(Get, "/health/ready", "The same as /health.", None, health, |_| Ok(O::GetHealth))
             .form(Form::Health)
             .public(),
-        // The status is always 200, because any answer shows that the process is alive. The body
+        // The status is always 200, because any response shows that the process is alive. The body
         // contains the state of the node.
         route(Get, "/health/live", "Whether the process answers.", None, health, |_| {
             Ok(O::GetHealth)

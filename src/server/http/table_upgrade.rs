@@ -1,4 +1,5 @@
-//! The routes that finish an upgrade and rotate the cluster's cookie.
+//! The HTTP endpoints for finalizing a cluster's software upgrade and for rotating the cluster
+//! cookie (the shared secret).
 
 use cluster::cookie::judge_cookie;
 use cluster::rotation::{Cookie, Order};
@@ -10,16 +11,22 @@ use serde::Deserialize;
 use super::route::{Route, Verb, route};
 use super::table::schema;
 
-/// A request to change the cookie of the running cluster.
+/// A request to replace the cluster cookie (the nodes' shared secret) while the cluster is running.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 struct RotateCookie {
-    /// The new cookie. Without it, an unfinished rotation goes on, or the server draws a cookie.
+    /// The new cluster cookie. If this field is omitted, the server resumes any unfinished rotation
+    /// of the cluster cookie. If this field is omitted and no rotation is in progress, the server
+    /// generates a random cluster cookie.
     cookie: Option<String>,
-    /// The last phase to carry out; all phases if absent. With `use` and `drop` the server draws no
-    /// cookie, so such a request can be repeated.
+    /// Stops the rotation of the cluster cookie after the given phase. The three phases are named
+    /// `accept`, `use` and `drop`. The members first accept the new cluster cookie (`accept`), then
+    /// start using it (`use`), and finally discard the old one (`drop`). By default, the server
+    /// runs all three phases. A request with `"until": "use"` or `"until": "drop"` never generates
+    /// a random secret, even if `cookie` is omitted. You can therefore retry such a request without
+    /// accidentally changing the secret a second time.
     until: Option<RotationPhase>,
-    /// Whether to go on without the members that are away.
+    /// Whether to replace the cluster cookie even if some members are unreachable.
     force: bool,
 }
 

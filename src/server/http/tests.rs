@@ -1,5 +1,5 @@
-//! Tests the web layer over real sockets. The tests use a simulated node that records the requested
-//! operations.
+//! Tests the web layer over real sockets. The tests use a mock node that records the operations it
+//! receives.
 
 use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex};
@@ -18,7 +18,7 @@ use crate::handle::{CallResult, NodeHandle};
 
 type Asked = Arc<Mutex<Vec<(String, Operation)>>>;
 
-/// Creates a simulated node that records each operation and returns the result of `answer`.
+/// Creates a mock node that records each operation and responds by calling the `answer` callback.
 fn node(answer: impl Fn(&Operation) -> CallResult + Send + Sync + 'static) -> (NodeHandle, Asked) {
     let asked = Asked::default();
     let own = Arc::clone(&asked);
@@ -30,7 +30,8 @@ fn node(answer: impl Fn(&Operation) -> CallResult + Send + Sync + 'static) -> (N
             Credentials::Bearer(token) => token.expose().to_owned(),
         };
         let result = answer(&operation);
-        // Ignore refusal reports for the live view, because they arrive at unpredictable times.
+        // Do not record `NoteRefusals` operations, because the web layer sends them in the
+        // background at unpredictable times.
         if !matches!(operation, Operation::NoteRefusals { .. }) {
             own.lock().unwrap().push((who, operation));
         }
@@ -66,8 +67,8 @@ async fn raw(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     request: &[u8],
 ) -> (u16, String, Vec<u8>) {
-    // Ignore an error, because the server can refuse a request and close the connection before it
-    // has read everything.
+    // Ignore write errors, because the server might reject the request and close the connection
+    // before reading all of it.
     let _ = stream.write_all(request).await;
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer).await;
@@ -353,7 +354,7 @@ async fn every_route_is_described() {
     assert_eq!(ids.len(), count, "operation ids are unique");
 }
 
-/// Returns three events, and then nothing until the client disconnects.
+/// A mock response function that serves three events, followed by empty pages.
 fn three_events(operation: &Operation) -> CallResult {
     let Operation::ReadEvents(filter) = operation else { return done(operation) };
     let after = filter.after.unwrap_or(0);

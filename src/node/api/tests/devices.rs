@@ -1,4 +1,5 @@
-//! Tests operations on devices and gateways: names instead of ids, keys, activation, queue, import.
+//! Tests operations on devices and gateways: lookup by name, keys, activation, downlink queues and
+//! imports.
 
 use serde_json::json;
 
@@ -115,7 +116,7 @@ fn an_activation_shows_next_uplink_and_reported_downlink_counter() {
     assert_eq!(world.ok(Operation::GetActivation(EUI.into())), json!({"deviceActivation": null}));
 }
 
-/// The command that a node proposes after it has verified a join-request.
+/// Builds the command that a node proposes after verifying a join-request.
 fn join_request(world: &World, join_eui: &str) -> store::Command {
     let device = world.state.device(EUI.parse().unwrap()).unwrap();
     store::Command::AcceptJoin(Box::new(mac::AcceptJoin {
@@ -299,14 +300,14 @@ fn a_profile_comes_back_as_it_was_given_and_says_what_was_taken() {
     for (field, value) in given.as_object().unwrap() {
         assert_eq!(&seen[field], value, "{field}");
     }
-    // A client can change the channels with either of the two fields, `channels` or
-    // `regionConfigId`.
+    // An API client can change a profile's uplink channels by editing either the `channels` field
+    // or the `regionConfigId` field.
     let mut other = seen.clone();
     other["regionConfigId"] = json!("us915_0");
     let seen = put(other);
     assert_eq!((&seen["channels"], &seen["regionConfigId"]), (&json!("0-7+64"), &json!("us915_0")));
-    // A request with only `channels` or only `regionConfigId`, and with the old value, changes
-    // nothing.
+    // A client is allowed to omit either `channels` or `regionConfigId` when it saves a profile.
+    // The profile must keep its uplink channels in both cases.
     for left_out in ["channels", "regionConfigId"] {
         let mut same = seen.clone();
         same.as_object_mut().unwrap().remove(left_out);
@@ -389,8 +390,9 @@ fn lists_page_search_and_order() {
     );
     let found = ListQuery { search: "D000120A".into(), ..all() };
     assert_eq!(world.ok(Operation::ListDevices(found))["totalCount"], 1);
-    // All devices in this test have the same profile, and none has sent a frame. The devices are
-    // therefore always in the order of their DevEUIs, whatever sort order the client requests.
+    // All devices in this test have the same profile, and none has sent a frame. When sorted by
+    // profile name or last-seen time, all devices therefore compare equal, and the DevEUI decides
+    // the order. Each device is named after its DevEUI, so sorting by name gives DevEUI order too.
     for order_by in ["", "DEV_EUI", "LAST_SEEN_AT", "DEVICE_PROFILE_NAME"] {
         let order_by = order_by.to_owned();
         let query = ListQuery { limit: 2, offset: 3, order_by, ..ListQuery::default() };

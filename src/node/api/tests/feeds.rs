@@ -1,5 +1,5 @@
-//! Tests how callers read the event log and the live view: pages, waiting readers, rights in
-//! tenants.
+//! Tests API access to the `tern watch` activity feed and to the event log. The tests cover
+//! pagination, long polling and isolation between tenants.
 
 use std::sync::Arc;
 

@@ -17,27 +17,27 @@ pub struct User {
     pub is_admin: bool,
     /// Whether the user can log in.
     pub is_active: bool,
-    /// Login name, usually an e-mail address. No two users have the same login name.
+    /// Login name, usually an e-mail address. Login names are unique.
     pub email: String,
-    /// Note about the user, as free text.
+    /// Free-form note about the user.
     pub note: String,
 }
 
-/// A user, with the times of creation and last change.
+/// A user, with creation and modification timestamps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserDetails {
-    /// The data of the user.
+    /// The user's details.
     pub user: User,
     /// When the user was created.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the user was last changed.
+    /// Time of the last change to the user account.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
 }
 
-/// A user in a list.
+/// A summary of one user, as returned when listing users.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserListItem {
@@ -46,10 +46,10 @@ pub struct UserListItem {
     /// When the user was created.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the user was last changed.
+    /// Time of the last change to the user account.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
-    /// Login name, usually an e-mail address. No two users have the same login name.
+    /// Login name, usually an e-mail address. Login names are unique.
     pub email: String,
     /// Whether the user is a global administrator, who can do everything.
     pub is_admin: bool,
@@ -61,27 +61,27 @@ pub struct UserListItem {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserTenant {
-    /// Id or name of the tenant.
+    /// ID or name of the tenant.
     pub tenant_id: String,
     /// Whether the user can change everything in the tenant.
     pub is_admin: bool,
     /// Whether the user can change devices, applications and device profiles.
     pub is_device_admin: bool,
-    /// Whether the user can change gateways.
+    /// Whether the user can create, edit and delete gateways.
     pub is_gateway_admin: bool,
 }
 
-/// A new user, with the password and the rights in tenants.
+/// A new user, including the user's password and tenant permissions.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(transform = needs("user"))]
 pub struct NewUser {
-    /// The data of the new user.
+    /// The new user's details.
     pub user: User,
-    /// Password of 8 to 128 characters. If the password is empty, the server generates one and
-    /// shows it once. ChirpStack does not generate passwords.
+    /// Password of 8 to 128 characters. If the password is empty, the server generates a password
+    /// and shows it only once. Password generation is a Tern extension to ChirpStack's API.
     pub password: String,
-    /// The user's rights in tenants.
+    /// The user's permissions in each tenant.
     pub tenants: Vec<UserTenant>,
 }
 
@@ -91,13 +91,13 @@ impl core::fmt::Debug for NewUser {
     }
 }
 
-/// The answer after a user was created.
+/// The response to a request that creates a user.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserCreated {
     /// UUID of the user, assigned by the server.
     pub id: String,
-    /// The password, if the server has generated it. Only this answer shows the password.
+    /// The password, if the server has generated it. The password is shown only in this response.
     /// ChirpStack's API does not have this field.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub password: String,
@@ -109,7 +109,7 @@ impl core::fmt::Debug for UserCreated {
     }
 }
 
-/// A password that the server has generated. Only this answer shows the password.
+/// A password that the server has generated. The password is shown only in this response.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NewPassword {
@@ -125,30 +125,31 @@ impl core::fmt::Debug for NewPassword {
     }
 }
 
-/// An API key: a token with which a program can use the API.
+/// An API key, which is a token that programs use to authenticate to the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(transform = needs("name"))]
 pub struct ApiKey {
     /// UUID of the API key, assigned by the server.
     pub id: String,
-    /// Name of the API key for people.
+    /// Human-readable name of the API key.
     pub name: String,
     /// Whether the API key has the rights of a global administrator.
     pub is_admin: bool,
-    /// The tenant that the API key administers. The server ignores the tenant if `isAdmin` is set.
+    /// The tenant that the API key administers. This field is ignored if `isAdmin` is set, because
+    /// such a key has access to all tenants.
     pub tenant_id: String,
-    /// Whether the API key allows only reading.
+    /// Whether the API key is read-only.
     pub is_read_only: bool,
 }
 
-/// A new API key. Only this answer shows the token of the key.
+/// A new API key. This response is the only place where the secret token is ever shown.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApiKeyCreated {
     /// UUID of the API key, assigned by the server.
     pub id: String,
-    /// The token for the HTTP header `Authorization: Bearer`.
+    /// The token to send in the `Authorization: Bearer` HTTP header.
     pub token: String,
 }
 
@@ -158,14 +159,14 @@ impl core::fmt::Debug for ApiKeyCreated {
     }
 }
 
-/// The answer to a login.
+/// The response to a successful login.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LoginToken {
-    /// The login token for the HTTP header `Authorization: Bearer`. The token is not a JWT,
+    /// The login token to send in the `Authorization: Bearer` HTTP header. The token is not a JWT,
     /// although ChirpStack's API calls the field `jwt`.
     pub jwt: String,
-    /// When the login ends. ChirpStack's API does not have this field.
+    /// When the login token expires. ChirpStack's API does not have this field.
     #[schemars(with = "Option<Time>")]
     pub expires_at: Option<WallTime>,
 }
@@ -176,14 +177,15 @@ impl core::fmt::Debug for LoginToken {
     }
 }
 
-/// The caller's user, and the caller's rights.
+/// The caller's user account and permissions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Profile {
-    /// The user who makes the call. For an API key or the local socket, the server returns a
-    /// placeholder user with the caller's rights.
+    /// The user who made the request. Requests made with an API key or over the local socket have
+    /// no user account. For these requests, the server returns a placeholder user with the caller's
+    /// permissions.
     pub user: User,
-    /// The user's rights in tenants.
+    /// The user's permissions in each tenant.
     pub tenants: Vec<ProfileTenant>,
 }
 
@@ -194,7 +196,7 @@ pub struct ProfileTenant {
     /// When the user was added to the tenant.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the user's rights last changed.
+    /// The time of the most recent change to the user's permissions.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
     /// Identifier of the tenant.
@@ -203,16 +205,16 @@ pub struct ProfileTenant {
     pub is_admin: bool,
     /// Whether the user can change devices, applications and device profiles.
     pub is_device_admin: bool,
-    /// Whether the user can change gateways.
+    /// Whether the user can create, edit and delete gateways.
     pub is_gateway_admin: bool,
 }
 
-/// An account of the MQTT broker. Exactly one of the fields `applicationId`, `tenantId` and `all`
-/// must be set, unless the account has rules. ChirpStack's API has no accounts of the MQTT broker.
+/// An account on the MQTT broker. Exactly one of `applicationId`, `tenantId` and `all` must be set,
+/// unless the account has topic access rules. MQTT accounts are not part of ChirpStack's API.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MqttUser {
-    /// User name of the account. No two accounts have the same user name.
+    /// User name of the account. User names are unique.
     pub name: String,
     /// If set, the account can use only the topics of this application.
     pub application_id: String,
@@ -222,21 +224,23 @@ pub struct MqttUser {
     pub all: bool,
     /// Whether the account can also publish messages.
     pub can_publish: bool,
-    /// Rules like `allow publish plant/%u/#`, which take precedence over the fields above. The
-    /// first matching rule decides. A request without this field does not change the rules.
+    /// Topic access rules, such as `allow publish plant/%u/#`. Topic access rules take precedence
+    /// over the fields `applicationId`, `tenantId`, `all` and `canPublish`. The first matching rule
+    /// wins. If a request omits this field, the account keeps its current rules.
     pub rules: Option<Vec<String>>,
-    /// New password of 8 to 128 characters. If the password is empty, the server generates one for
-    /// a new account, and keeps the password of an existing account. The server never returns the
-    /// password in this field.
+    /// New password of 8 to 128 characters. If the password is empty, a new account receives a
+    /// generated password, and an existing account keeps its current password. The server never
+    /// returns the password in this field.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(skip_serializing)]
     pub password: String,
-    /// Instead of `password`: its hash from another broker, as Mosquitto writes it (`$6$..`,
-    /// `$7$..`), or from bcrypt or Argon2. Only global administrators can give a hash.
+    /// A password hash imported from another broker, as an alternative to `password`. The supported
+    /// formats are Mosquitto (`$6$..`, `$7$..`), bcrypt and Argon2. Only global administrators can
+    /// import a password hash.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(skip_serializing)]
     pub password_hash: String,
-    /// When the account was created, as set by the server.
+    /// When the account was created. The server sets this field.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
 }
@@ -247,16 +251,16 @@ impl core::fmt::Debug for MqttUser {
     }
 }
 
-/// A new account of the MQTT broker, with the data that a client needs to connect. ChirpStack's API
-/// has no accounts of the MQTT broker.
+/// A newly created MQTT account, with the details that a client needs to connect. MQTT accounts are
+/// not part of ChirpStack's API.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MqttUserCreated {
     /// User name of the account.
     pub name: String,
-    /// The password, if the server has generated it. Only this answer shows the password.
+    /// The password, if the server has generated it. The password is shown only in this response.
     pub password: String,
-    /// A topic filter that matches all events that the account can see.
+    /// A topic filter that matches every event visible to the account.
     pub topic: String,
     /// Port of the MQTT broker.
     pub port: u16,

@@ -25,11 +25,11 @@ pub struct Application {
     pub tags: Tags,
 }
 
-/// An application, with the times of creation and last change.
+/// An application, with creation and modification timestamps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApplicationDetails {
-    /// The data of the application.
+    /// The application's ID, name, description, tenant and tags.
     pub application: Application,
     /// When the application was created.
     #[schemars(with = "Option<Time>")]
@@ -39,7 +39,7 @@ pub struct ApplicationDetails {
     pub updated_at: Option<WallTime>,
 }
 
-/// An application in a list.
+/// A summary of one application, as returned when listing applications.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApplicationListItem {

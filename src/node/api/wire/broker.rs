@@ -27,25 +27,26 @@ pub struct MqttClient {
     pub connected_at: Option<WallTime>,
     /// Number of subscriptions.
     pub subscriptions: u32,
-    /// Number of messages that the client has not received or not acknowledged yet.
+    /// Number of messages that are queued for the client or awaiting its acknowledgement.
     pub waiting: u32,
     /// Number of messages that were dropped because the client was too slow.
     pub dropped: u64,
 }
 
-/// The connected MQTT clients of all nodes.
+/// The MQTT clients that are connected to any node of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MqttClients {
-    /// Number of matching clients on all pages together.
+    /// Total number of matching clients across all pages.
     pub total_count: u32,
-    /// The clients on this page.
+    /// The MQTT clients in the requested page of results.
     pub result: Vec<MqttClient>,
-    /// Names of the nodes that have not answered. Their clients are missing.
+    /// Names of the nodes that did not respond. Clients connected to an unresponsive node are
+    /// missing from the results.
     pub unanswered: Vec<String>,
 }
 
-/// An MQTT session that the cluster stores.
+/// A persistent MQTT session, stored by the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MqttSession {
@@ -53,49 +54,54 @@ pub struct MqttSession {
     pub user: String,
     /// Client identifier.
     pub client_id: String,
-    /// Name of the node to which the client is connected; empty if the client is away.
+    /// Name of the node that the client is connected to, or empty if the client is offline.
     pub node: String,
-    /// Seconds for which the session outlives its connection.
+    /// How long the session is retained after the client disconnects, in seconds.
     pub expiry_interval: u32,
-    /// The topic filters of the session.
+    /// The topic filters that the session subscribes to.
     pub filters: Vec<String>,
-    /// Number of messages that the client has not received or not acknowledged yet.
+    /// Number of messages that are queued for the client or awaiting its acknowledgement.
     pub waiting: u32,
     /// Number of messages that were dropped because the client was too slow.
     pub dropped: u64,
 }
 
-/// One row of the route table.
+/// One entry in the MQTT route table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MqttRoute {
     /// Topic filter.
     pub filter: String,
-    /// Names of the nodes that have a connected subscriber.
+    /// Names of the nodes where a connected client subscribes to this filter.
     pub nodes: Vec<String>,
 }
 
-/// A part of the route table, as the answering node knows it.
+/// One page of the MQTT route table, as seen by the node that handled the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MqttRoutes {
-    /// Up to 1,000 rows, in the order of their filters.
+    /// Up to 1,000 route table entries, sorted by topic filter.
     pub routes: Vec<MqttRoute>,
-    /// The value of `afterFilter` for the next part; empty at the end of the table.
+    /// The value to pass as `afterFilter` to fetch the next page. This field is empty if there are
+    /// no more routes to fetch.
     pub next_filter: String,
-    /// Names of the nodes that cannot be reached. Their routes may be out of date.
+    /// Names of the nodes that are unreachable. The MQTT subscriptions listed for an unreachable
+    /// node might be out of date.
     pub masked: Vec<String>,
-    /// Whether this node holds only a part of the table, because `routing.mode` is `ring`.
+    /// Whether this node stores only part of the MQTT route table, which is the case when
+    /// `routing.mode` is `ring`.
     pub partial: bool,
 }
 
-/// A node's copy of another node's routes that differs from the original.
+/// Reports that one node has an incorrect copy of another node's MQTT routes. A route records that
+/// a node has subscribers for a topic filter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteDifference {
-    /// Name of the node that has the copy.
+    /// Name of the node that has an inaccurate copy of another node's MQTT routes.
     pub holder: String,
-    /// Name of the node that has the subscribers.
+    /// Name of the node that owns the MQTT routes. This is the node to which the subscribers are
+    /// connected.
     pub owner: String,
 }
 
@@ -103,10 +109,13 @@ pub struct RouteDifference {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteCheck {
-    /// Number of routes of the nodes that have answered. A route is a filter on a node.
+    /// Total number of MQTT routes across all nodes that responded. For example, a topic filter
+    /// with subscribers on three nodes adds three routes to the total.
     pub route_count: u64,
-    /// The copies that differ. While clients subscribe, a copy can differ for a moment.
+    /// The mismatches that the comparison found. Each entry reports that a node has an inaccurate
+    /// copy of another node's MQTT routes. While clients are subscribing, it is normal for the
+    /// nodes' route tables to differ briefly.
     pub differences: Vec<RouteDifference>,
-    /// Names of the nodes that have not answered.
+    /// Names of the nodes that did not respond.
     pub unanswered: Vec<String>,
 }

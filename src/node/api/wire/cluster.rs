@@ -1,4 +1,4 @@
-//! The cluster as one of its nodes sees it, and the answer to a join, a leave or a removal.
+//! The API's data types for cluster status and membership changes.
 
 use clock::WallTime;
 use schemars::JsonSchema;
@@ -14,32 +14,34 @@ pub struct MemberInfo {
     pub name: String,
     /// Raft id of the member.
     pub node_id: u64,
-    /// Status of the member: `joining`, `up`, `healing`, `leaving`, `down` or `cleaned`.
+    /// Status of the member: `joining`, `up`, `healing`, `leaving`, `down` or `cleaned`. A
+    /// `healing` member is catching up after an outage. A member becomes `cleaned` when it has been
+    /// down for too long and the cluster stops waiting for it.
     #[schemars(extend("enum" = ["joining", "up", "healing", "leaving", "down", "cleaned"]))]
     pub status: String,
     /// Address at which other nodes reach the member.
     pub address: String,
-    /// Number of times that the member has started.
+    /// The member's boot counter: how many times the member has started.
     pub boot: u64,
-    /// Whether the node that answers the call can reach the member now.
+    /// Whether the member is currently reachable from the node that handled the request.
     pub running: bool,
     /// Whether the member has a vote in the cluster.
     pub votes: bool,
     /// Whether the member is the leader of the cluster.
     pub leads: bool,
-    /// Number of log entries that the member lacks, or null if this number is not known.
+    /// Number of Raft log entries by which the member lags behind, or null if unknown.
     pub lag: Option<u64>,
-    /// Time in seconds by which the member's clock is ahead of the answering node's clock. The
-    /// value is negative if the member's clock is behind, or null if the time is not known.
+    /// The member's clock offset in seconds, relative to the responding node. The value is negative
+    /// if the member's clock is behind, and null if the offset is unknown.
     pub clock_offset: Option<f64>,
-    /// Whether the member only votes, and serves no gateway, no client and no device.
+    /// Whether the member is a witness, which votes but does not serve gateways, clients or
+    /// devices.
     pub witness: bool,
-    /// Whether the member's disk is full. The value is `false` if the state of the disk is not
-    /// known.
+    /// Whether the member's disk is full. A disk whose state is unknown is reported as not full.
     pub disk_full: bool,
 }
 
-/// The cluster, as the node that answers the call sees it.
+/// The cluster's status, as seen by the node that handled the request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterInfo {
@@ -47,16 +49,17 @@ pub struct ClusterInfo {
     pub cluster_id: String,
     /// Name of the cluster.
     pub cluster_name: String,
-    /// Name of the node that answers the call.
+    /// Name of the node that handled the request.
     pub name: String,
-    /// Raft id of the node that answers the call.
+    /// Raft id of the node that handled the request.
     pub node_id: u64,
-    /// Whether the node that answers the call is now in contact with a majority of the voters.
+    /// Whether the responding node is currently in contact with a majority of the voters.
     pub quorum: bool,
-    /// Since when the node that answers has had no contact with a majority of the voters.
+    /// The time at which the responding node lost contact with a majority of the voters.
     #[schemars(with = "Option<Time>")]
     pub no_quorum_since: Option<WallTime>,
-    /// The frames of devices that wait at the answering node until the cluster can decide again.
+    /// Statistics on the uplinks that the responding node is buffering until the cluster can commit
+    /// them.
     pub kept: KeptFrames,
     /// Raft id of the leader, if one is known.
     pub leader: Option<u64>,
@@ -66,52 +69,60 @@ pub struct ClusterInfo {
     pub advice: Vec<String>,
 }
 
-/// Frames of devices that a node keeps on its disk while the cluster cannot decide about them.
+/// Statistics on the uplinks that a node buffers on disk while the cluster is unable to commit
+/// them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KeptFrames {
-    /// Number of frames that wait.
+    /// Number of buffered uplinks.
     pub frames: u64,
-    /// Number of these frames that the node has acknowledged to their devices, or may have.
+    /// Number of buffered uplinks for which the node has sent, or might have sent, an ACK to the
+    /// device.
     pub acknowledged: u64,
-    /// When the oldest of these frames was received.
+    /// When the oldest buffered uplink was received.
     #[schemars(with = "Option<Time>")]
     pub since: Option<WallTime>,
-    /// Number of frames without an acknowledgement that the node has dropped since its start,
-    /// because `storage.hold` was full.
+    /// Number of uplinks that the node has dropped because its buffer was full (see the
+    /// `storage.hold` setting). The node drops only uplinks that it has not acknowledged to the
+    /// device. The count resets when the node restarts.
     pub dropped: u64,
 }
 
-/// The answer to a join, a leave or a removal.
+/// The response to a request that adds a node to the cluster, makes a node leave, or removes a
+/// node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MembershipAnswer {
-    /// The state of the join, leave or removal: `ignored`, `done` or `underway`. While the state is
-    /// `underway`, the list of members shows the progress.
+    /// The status of the membership change: `done`, `underway` or `ignored`. The status `ignored`
+    /// means that there was nothing to do, for example because a node was told to join itself.
+    /// While the status is `underway`, you can follow the progress in the list of cluster members.
     #[schemars(extend("enum" = ["ignored", "done", "underway"]))]
     pub state: String,
-    /// Explanation of the state for people.
+    /// Human-readable explanation of the status.
     pub message: String,
-    /// The node that joins or leaves.
+    /// The node that is joining or leaving the cluster.
     pub node: String,
 }
 
-/// The settings of the cluster that can change while it runs.
+/// The cluster-wide settings that can be changed at runtime.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterSettings {
-    /// Time after which the cluster no longer waits for a member that is away, like `5m`; `0` to
-    /// wait for ever. A request without this field does not change it.
+    /// How long the cluster waits for an unreachable member to return, for example `5m`. After this
+    /// timeout, the member's status changes to `cleaned`. Use `0` to wait forever. Omit this field
+    /// to keep the current value.
     pub autoclean: Option<String>,
-    /// Number of members that must remain when the cluster gives up waiting for one. A request
-    /// without this field does not change it.
+    /// The minimum cluster size for `autoclean`. The cluster stops waiting for an unreachable
+    /// member only if at least `minMembers` members would remain. Omit this field to keep the
+    /// current value.
     pub min_members: Option<u32>,
-    /// How the member of a shared subscription is chosen: `round_robin`, `hash_topic`,
-    /// `hash_clientid` or `sticky`. A request without this field does not change it.
+    /// The strategy for choosing which subscriber of a shared subscription receives a message:
+    /// `round_robin`, `hash_topic`, `hash_clientid` or `sticky`. Omit this field to keep the
+    /// current value.
     pub shared_strategy: Option<String>,
 }
 
-/// The members that one node hears.
+/// The cluster members that one node is in contact with.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PartitionView {
@@ -119,44 +130,56 @@ pub struct PartitionView {
     pub name: String,
     /// Raft id of the node.
     pub node_id: u64,
-    /// Names of the members that the node hears, including itself.
+    /// Names of the members that the node is in contact with, including the node itself.
     pub hears: Vec<String>,
 }
 
-/// Which nodes of the cluster can talk with each other now, as the answering node sees it.
+/// The current connectivity between cluster nodes, as seen by the node that handled the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PartitionInfo {
-    /// Whether some members do not hear each other. A member that is stopped counts, too.
+    /// Whether any cluster members have lost contact with each other. A member that is simply not
+    /// running also makes the cluster appear partitioned.
     pub partitioned: bool,
-    /// Since when some members do not hear each other.
+    /// The time at which the network partition began.
     #[schemars(with = "Option<Time>")]
     pub since: Option<WallTime>,
-    /// Name of the node that answers.
+    /// Name of the node that handled the request.
     pub reporter: String,
-    /// For each node that the answering node hears: the members that this node hears.
+    /// The cluster as seen by each node that the responding node can reach. Each entry names a node
+    /// and lists the members that it is in contact with.
     pub views: Vec<PartitionView>,
-    /// Groups of nodes in which every node hears every other one, the largest first.
+    /// Groups of nodes that are all in contact with each other, largest group first.
     pub cliques: Vec<Vec<String>>,
-    /// Members that none of these nodes hears. They are stopped, or they are the other side.
+    /// Names of the unreachable members. The node that handled this request cannot reach them, and
+    /// neither can its connected peers. These members are either stopped or on the far side of the
+    /// network partition.
     pub unheard: Vec<String>,
-    /// The group that decides for the cluster; empty if the answering node does not hear it.
+    /// Names of the nodes on the Raft leader's side of the network partition. During a network
+    /// partition, only the nodes on the leader's side can commit changes. The list is empty if a
+    /// network partition separates the responding node from the Raft leader.
     pub majority: Vec<String>,
-    /// The node that leads the way back: the leader. Null if the answering node hears no leader.
+    /// Name of the current Raft leader. When a network partition ends, the Raft leader coordinates
+    /// the recovery of the members that were cut off. Null if the responding node is not in contact
+    /// with a leader.
     pub coordinator: Option<String>,
-    /// What the answering node does when it leads and members are back.
+    /// The responding node's policy for members that reconnect after a network partition. Only the
+    /// current Raft leader's `autoheal` setting takes effect.
     pub autoheal: Autoheal,
 }
 
-/// What the answering node does, if it leads, when a member that was cut off is back.
+/// The leader's policy for a member that reconnects after a network partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Autoheal {
-    /// The member fetches what it has missed, and keeps its gateways and clients.
+    /// The reconnected member catches up on missed changes, and keeps its gateways and MQTT clients
+    /// connected.
     #[default]
     Merge,
-    /// The member also starts its services anew.
+    /// The reconnected member catches up on missed changes. The leader then tells that member to
+    /// restart.
     Reboot,
-    /// The member fetches what it has missed. The leader does nothing else.
+    /// Autoheal is disabled. A member that reconnects still catches up on missed changes. Unlike in
+    /// `reboot` mode, the reconnected member is not told to restart.
     Off,
 }

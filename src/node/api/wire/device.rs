@@ -14,7 +14,7 @@ use super::schema::{Object, Time, needs};
 pub struct Device {
     /// DevEUI of the device.
     pub dev_eui: String,
-    /// Name of the device for people.
+    /// Human-readable name of the device.
     pub name: String,
     /// Description of the device, as free text.
     pub description: String,
@@ -48,7 +48,7 @@ pub struct DeviceStatus {
     pub battery_level: f64,
 }
 
-/// A device in a list.
+/// A summary of one device, as returned when listing devices.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DeviceListItem {
@@ -57,13 +57,13 @@ pub struct DeviceListItem {
     /// When the device was registered.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the registration of the device was last changed.
+    /// Time of the last change to the device's registration.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
-    /// When the server last received a frame of the device.
+    /// When the server last received a frame from the device.
     #[schemars(with = "Option<Time>")]
     pub last_seen_at: Option<WallTime>,
-    /// Name of the device for people.
+    /// Human-readable name of the device.
     pub name: String,
     /// Description of the device, as free text.
     pub description: String,
@@ -89,10 +89,10 @@ pub struct DeviceDetails {
     /// When the device was registered.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the registration of the device was last changed.
+    /// Time of the last change to the device's registration.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
-    /// When the server last received a frame of the device.
+    /// When the server last received a frame from the device.
     #[schemars(with = "Option<Time>")]
     pub last_seen_at: Option<WallTime>,
     /// The latest status that the device has reported.
@@ -119,7 +119,7 @@ impl core::fmt::Debug for DeviceKeys {
     }
 }
 
-/// The answer to a request for the root keys of a device.
+/// The response to a request for a device's root keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DeviceKeysDetails {
@@ -128,12 +128,13 @@ pub struct DeviceKeysDetails {
     /// When the device was registered.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the registration of the device was last changed.
+    /// Time of the last change to the device's registration.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
 }
 
-/// The activation of a device. In LoRaWAN 1.0.x all three network keys are the NwkSKey.
+/// The session data of an activated device: its DevAddr, session keys and frame counters. In
+/// LoRaWAN 1.0.x all three network keys are the NwkSKey.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(transform = needs("devAddr"))]
@@ -152,11 +153,11 @@ pub struct DeviceActivation {
     pub f_nwk_s_int_key: String,
     /// The uplink counter value that the server expects next: the last accepted value plus one.
     pub f_cnt_up: u32,
-    /// The next downlink counter value: one more than the value of the last downlink that a gateway
-    /// reported as sent.
+    /// The next downlink frame counter. This is one higher than the last downlink frame counter
+    /// that a gateway reported as sent.
     pub n_f_cnt_down: u32,
-    /// The next AFCntDown value, which only LoRaWAN 1.1 uses: one more than the value of the last
-    /// downlink that a gateway reported as sent.
+    /// The next application downlink frame counter (AFCntDown), used only in LoRaWAN 1.1. This is
+    /// one higher than the last AFCntDown that a gateway reported as sent.
     pub a_f_cnt_down: u32,
 }
 
@@ -166,7 +167,7 @@ impl core::fmt::Debug for DeviceActivation {
     }
 }
 
-/// The answer to a request for the activation of a device.
+/// The response to a request for a device's activation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ActivationDetails {
@@ -174,7 +175,7 @@ pub struct ActivationDetails {
     pub device_activation: Option<DeviceActivation>,
 }
 
-/// A random device address that no device has.
+/// A random device address that is not in use.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RandomDevAddr {
@@ -182,8 +183,8 @@ pub struct RandomDevAddr {
     pub dev_addr: String,
 }
 
-/// The next downlink counter value of a device. An application that encrypts its payloads itself
-/// needs this counter value.
+/// The next downlink counter value of a device. An application needs this value in order to encrypt
+/// a downlink payload on its own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NextFCntDown {
@@ -211,16 +212,17 @@ pub struct QueueItem {
     /// it refuses a downlink with an `object` that is not empty.
     #[schemars(with = "Option<Object>")]
     pub object: Option<serde_json::Value>,
-    /// Whether the server has begun to send the downlink, or waits for the device's
-    /// acknowledgement. A downlink that the server has begun to send can no longer be deleted from
-    /// the queue.
+    /// True if the downlink is in flight: the server has begun to send it, and might be waiting for
+    /// the device's acknowledgement. A downlink that the server has begun to send can no longer be
+    /// deleted from the queue.
     pub is_pending: bool,
-    /// The downlink counter value of this downlink, or 0 if it has none yet.
+    /// The frame counter assigned to this downlink, or 0 if no counter has been assigned yet.
     pub f_cnt_down: u32,
-    /// Whether `data` is already encrypted. Encrypted data is valid only for the downlink counter
-    /// value in `fCntDown`.
+    /// Whether `data` is already encrypted. If you encrypt the payload yourself, set `fCntDown` to
+    /// the frame counter that you used. The payload cannot be sent with any other frame counter.
     pub is_encrypted: bool,
-    /// Time after which the server no longer sends the downlink.
+    /// The date and time at which the downlink expires. The server does not send an expired
+    /// downlink.
     #[schemars(with = "Option<Time>")]
     pub expires_at: Option<WallTime>,
 }

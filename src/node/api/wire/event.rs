@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use super::schema::{Object, Time};
 
-/// One event of the event log, with the same content as the MQTT message.
+/// One entry in the event log. The content is the same as in the event's MQTT message.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EventItem {
-    /// Sequence number of the event in the event log. A request with this number as `after` returns
-    /// the events that follow.
+    /// Sequence number of the event in the event log. Pass this number as `after` to fetch the
+    /// events that follow.
     pub sequence: u64,
     /// Kind of the event: `up`, `join`, `status`, `ack`, `txack` or `log`.
     #[schemars(extend("enum" = ["up", "join", "status", "ack", "txack", "log"]))]
@@ -25,35 +25,36 @@ pub struct EventItem {
     pub body: serde_json::Value,
 }
 
-/// One page of events, in the order of the event log.
+/// One page of events, in event log order.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EventPage {
-    /// The events on this page.
+    /// The events in this page of results.
     pub events: Vec<EventItem>,
-    /// The value of `after` for the next page. The next page begins after all events that the
-    /// filter has already excluded. `next` is null if a waiting call without `after` gets no event.
+    /// The value to pass as `after` to fetch the next page. This cursor also advances past events
+    /// that did not match the filter, so they are not scanned again. This field is null if the
+    /// request had no `after` parameter and timed out before any event arrived.
     #[schemars(with = "Option<u64>")]
     pub next: u64,
 }
 
-/// How much attention a line of the live view needs.
+/// The severity of a line in the live view (`tern watch`).
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum WatchLevel {
-    /// The line reports normal operation.
+    /// Normal operation.
     Good,
-    /// The line is only for information.
+    /// For information only.
     #[default]
     Note,
-    /// The line reports a problem that the operator should solve.
+    /// A problem that the operator should fix.
     Bad,
 }
 
-/// One line of the live view, which `tern watch` prints. The line says what happened, what the
-/// server decided, and what the operator can do about it.
+/// One line of the live view, which `tern watch` prints. Each line says what happened and how the
+/// server handled it, and can suggest an action to the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WatchLine {
@@ -62,22 +63,22 @@ pub struct WatchLine {
     pub time: WallTime,
     /// Subject of the line: `uplink`, `join`, `downlink`, `gateway`, `mqtt`, `node` or `http`.
     pub kind: String,
-    /// How much attention the line needs.
+    /// The severity of this line.
     pub level: WatchLevel,
-    /// Gateway that the line is about.
+    /// EUI of the gateway involved in the reported activity.
     #[schemars(with = "Option<String>")]
     pub gateway_id: Option<GatewayEui>,
-    /// Device that the line is about.
+    /// DevEUI of the device involved in the reported activity.
     #[schemars(with = "Option<String>")]
     pub dev_eui: Option<DevEui>,
-    /// Device address (DevAddr) that the line is about.
+    /// Address (DevAddr) of the device involved in the reported activity.
     #[schemars(with = "Option<String>")]
     pub dev_addr: Option<DevAddr>,
-    /// What happened and what the server decided. Example: "join from 70b3d57ed0001234: unknown
-    /// DevEUI".
+    /// A human-readable message that says what happened and how the server handled it. Example:
+    /// "join from 70b3d57ed0001234: unknown DevEUI".
     pub verdict: String,
-    /// What the operator can do about the event. Example: "tern device add 70b3d57ed0001234
-    /// --app-key KEY".
+    /// A suggested action for the operator. Example: "tern device add 70b3d57ed0001234 --app-key
+    /// KEY".
     pub remedy: Option<String>,
 }
 
@@ -100,29 +101,29 @@ impl From<&crate::watch::WatchLine> for WatchLine {
     }
 }
 
-/// A line of the live view with its number.
+/// One line of `tern watch` output, with its sequence number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WatchItem {
-    /// Number of the line in the live view. The first line after the start of the node has the
-    /// number 1.
+    /// Sequence number of this line of `tern watch` output. Sequence numbers start at 1 each time
+    /// the node boots.
     pub sequence: u64,
     /// The content of the line.
     #[serde(flatten)]
     pub line: WatchLine,
 }
 
-/// One page of lines of the live view, in the order of their numbers.
+/// One page of `tern watch` output, ordered by sequence number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WatchPage {
-    /// The lines on this page.
+    /// The lines in this page of results.
     pub lines: Vec<WatchItem>,
-    /// The value of `after` for the next page. `next` is null if a waiting call without `after`
-    /// gets no line.
+    /// The value to pass as `after` to fetch the next page. The `next` field is null if a request
+    /// without an `after` parameter timed out before there was any activity to report.
     #[schemars(with = "Option<u64>")]
     pub next: u64,
-    /// Number of lines that the reader has missed, because the node had already deleted them from
-    /// memory.
+    /// Number of lines that the client missed because the node had already discarded them from its
+    /// buffer.
     pub missed: u64,
 }

@@ -26,27 +26,28 @@ pub struct Location {
 pub struct Gateway {
     /// EUI-64 of the gateway.
     pub gateway_id: String,
-    /// Name of the gateway for people.
+    /// Human-readable name of the gateway.
     pub name: String,
-    /// Description of the gateway, as free text.
+    /// Free-form description of the gateway.
     pub description: String,
     /// Location of the gateway.
     pub location: Location,
     /// Tenant that owns the gateway.
     pub tenant_id: String,
-    /// Tags of the gateway: names and values that the user chooses.
+    /// User-defined key-value tags for the gateway.
     pub tags: Tags,
-    /// Metadata of the gateway: names and values that come from the gateway itself.
+    /// Key-value metadata that the gateway reports about itself.
     pub metadata: Tags,
-    /// Time between two status reports of the gateway in seconds; 0 stands for 30.
+    /// Interval between the gateway's status reports, in seconds. The value 0 selects the default
+    /// of 30.
     pub stats_interval: u32,
     /// Antenna gain of the gateway in dBi. The server subtracts this gain from the EIRP to get the
     /// transmit power. ChirpStack's API does not have this field.
     pub antenna_gain: f64,
-    /// Maximum EIRP of the gateway in dBm, or null for the maximum of the region. ChirpStack's API
+    /// Maximum EIRP of the gateway in dBm, or null to use the region's maximum. ChirpStack's API
     /// does not have this field.
     pub max_eirp: Option<i8>,
-    /// RF chain of the gateway that sends the downlinks, or null for chain 0. ChirpStack's API does
+    /// The gateway's RF chain to use for downlinks, or null to use chain 0. ChirpStack's API does
     /// not have this field.
     pub downlink_rf_chain: Option<u8>,
 }
@@ -55,39 +56,41 @@ pub struct Gateway {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum GatewayState {
-    /// No node has received a message from the gateway. Nodes forget earlier messages when they
-    /// restart.
+    /// No node has received a message from the gateway. Nodes track gateway activity only in
+    /// memory, so a restart makes a node forget which gateways it has seen.
     #[default]
     NeverSeen,
-    /// A node has received a message from the gateway within the last two reporting intervals.
+    /// A node has recently received a message from the gateway. "Recently" means within twice the
+    /// gateway's statistics interval (`statsInterval`).
     Online,
-    /// No node has received a message from the gateway for more than two reporting intervals.
+    /// No node has received a message from the gateway for more than twice the gateway's
+    /// `statsInterval`.
     Offline,
 }
 
-/// A gateway, with the times of registration, last change and last message.
+/// A gateway, with its creation, modification and last-seen timestamps.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GatewayDetails {
     /// The registration of the gateway.
     pub gateway: Gateway,
-    /// When the gateway was registered.
+    /// The time at which the gateway was registered.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the registration of the gateway was last changed.
+    /// The time at which the gateway was last modified.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
-    /// When a node last received a message from the gateway.
+    /// The time at which a node last received a message from the gateway.
     #[schemars(with = "Option<Time>")]
     pub last_seen_at: Option<WallTime>,
     /// Whether the gateway is online. ChirpStack's API does not have this field.
     pub state: GatewayState,
-    /// Seconds since the last PULL_DATA of the gateway, or null if no downlink can reach the
+    /// Seconds since the gateway's last PULL_DATA, or null if there is no downlink path to the
     /// gateway. ChirpStack's API does not have this field.
     pub pull_age: Option<f64>,
 }
 
-/// A gateway in a list.
+/// A summary of one gateway, as returned when listing gateways.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GatewayListItem {
@@ -95,21 +98,21 @@ pub struct GatewayListItem {
     pub tenant_id: String,
     /// EUI-64 of the gateway.
     pub gateway_id: String,
-    /// Name of the gateway for people.
+    /// Human-readable name of the gateway.
     pub name: String,
-    /// Description of the gateway, as free text.
+    /// Free-form description of the gateway.
     pub description: String,
     /// Location of the gateway.
     pub location: Location,
-    /// Metadata of the gateway: names and values that come from the gateway itself.
+    /// Key-value metadata that the gateway reports about itself.
     pub properties: Tags,
-    /// When the gateway was registered.
+    /// The time at which the gateway was registered.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the registration of the gateway was last changed.
+    /// The time at which the gateway was last modified.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
-    /// When a node last received a message from the gateway.
+    /// The time at which a node last received a message from the gateway.
     #[schemars(with = "Option<Time>")]
     pub last_seen_at: Option<WallTime>,
     /// Whether the gateway is online.
@@ -123,12 +126,12 @@ pub struct GatewayListItem {
 pub struct UnknownGateway {
     /// EUI-64 that the gateway sends in its datagrams.
     pub gateway_id: String,
-    /// Network address from which the last datagram of the gateway came.
+    /// Source address of the gateway's most recent datagram.
     pub address: String,
-    /// When the node first received a datagram from the gateway.
+    /// The time at which the node first received a datagram from the gateway.
     #[schemars(with = "Option<Time>")]
     pub first_seen_at: Option<WallTime>,
-    /// When the node last received a datagram from the gateway.
+    /// The time at which the node last received a datagram from the gateway.
     #[schemars(with = "Option<Time>")]
     pub last_seen_at: Option<WallTime>,
     /// Number of datagrams that the node has received from the gateway.

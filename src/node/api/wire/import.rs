@@ -1,9 +1,10 @@
-//! The API's data types for importing devices and their activations from another server.
-//! ChirpStack's API has no import of devices.
+//! The API's data types for importing devices and their activations from another server. Device
+//! import is not part of ChirpStack's API.
 //!
-//! A device that is imported with its activation need not join again. Only a global administrator
-//! can import activations and downlinks. The import never lowers the downlink counters of known
-//! session keys. A device would reject a downlink with an old counter value as a replay.
+//! A device that is imported together with its LoRaWAN session does not need to rejoin. Only a
+//! global administrator can import a device's session or its queued downlinks. If this server
+//! already knows the session keys, the import never lowers the downlink frame counters. The device
+//! would treat a reused frame counter as a replay and reject the downlink.
 
 use clock::WallTime;
 use schemars::JsonSchema;
@@ -21,24 +22,25 @@ use crate::tolerant_json;
 pub struct DeviceImport {
     /// The registration of the device, including `isDisabled` and `skipFcntCheck`.
     pub device: Device,
-    /// The root keys of the device. Only a device that can join again needs root keys.
+    /// The root keys of the device. Root keys are needed only if the device must be able to rejoin
+    /// (OTAA).
     pub device_keys: Option<DeviceKeys>,
-    /// The present activation of the device.
+    /// The device's current LoRaWAN session.
     pub session: Option<ImportedSession>,
-    /// The waiting downlinks of the device, in the order in which they must be sent.
+    /// The device's queued downlinks, in the order in which they must be sent.
     pub queue: Vec<ImportedItem>,
 }
 
-/// An activation that comes from another server. Missing values come from the device profile or the
-/// region.
+/// A device's LoRaWAN session (address, keys and counters), exported from another network server.
+/// Omitted fields default to the values of the device profile or the region.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 #[schemars(transform = needs("devAddr"))]
 pub struct ImportedSession {
     /// Device address (DevAddr), 8 hexadecimal digits.
     pub dev_addr: String,
-    /// LoRaWAN version, like `LORAWAN_1_0_3`. If this field is empty, the LoRaWAN version in the
-    /// device profile applies.
+    /// LoRaWAN version, like `LORAWAN_1_0_3`. If this field is empty, the device profile's LoRaWAN
+    /// version is used.
     #[schemars(extend("enum" = names::listed(names::MAC_VERSIONS)))]
     pub mac_version: String,
     /// The application session key (AppSKey). Without the AppSKey, applications receive the
@@ -46,17 +48,17 @@ pub struct ImportedSession {
     pub app_s_key: String,
     /// The NwkSKey for LoRaWAN 1.0.x, or the NwkSEncKey for LoRaWAN 1.1.
     pub nwk_s_enc_key: String,
-    /// The NwkSKey for LoRaWAN 1.0.x, or the SNwkSIntKey for LoRaWAN 1.1. If the SNwkSIntKey is
-    /// missing, the value of `nwkSEncKey` applies.
+    /// The NwkSKey for LoRaWAN 1.0.x, or the SNwkSIntKey for LoRaWAN 1.1. If omitted, the
+    /// SNwkSIntKey defaults to `nwkSEncKey`.
     pub s_nwk_s_int_key: String,
-    /// The NwkSKey for LoRaWAN 1.0.x, or the FNwkSIntKey for LoRaWAN 1.1. If the FNwkSIntKey is
-    /// missing, the value of `nwkSEncKey` applies.
+    /// The NwkSKey for LoRaWAN 1.0.x, or the FNwkSIntKey for LoRaWAN 1.1. If omitted, the
+    /// FNwkSIntKey defaults to `nwkSEncKey`.
     pub f_nwk_s_int_key: String,
-    /// The uplink counter value that the server expects next: the last accepted value plus one.
+    /// The next expected uplink frame counter, which is the last accepted value plus one.
     pub f_cnt_up: u32,
-    /// The lowest downlink counter value that was not used yet.
+    /// The next unused downlink frame counter.
     pub n_f_cnt_down: u32,
-    /// The lowest AFCntDown value that was not used yet. Only LoRaWAN 1.1 has this counter.
+    /// The next unused AFCntDown value. AFCntDown exists only in LoRaWAN 1.1.
     pub a_f_cnt_down: u32,
     /// RECEIVE_DELAY1 of the device in seconds.
     pub rx1_delay: Option<u8>,
@@ -66,18 +68,19 @@ pub struct ImportedSession {
     pub rx2_dr: Option<u8>,
     /// RX2 frequency of the device in hertz.
     pub rx2_frequency: Option<u32>,
-    /// Uplink channels that the device uses, written as `0-7` or `8-15+65`.
+    /// The uplink channels that the device uses, as channel numbers or ranges joined by `+`. For
+    /// example, `8-15+65` means channels 8 to 15 and channel 65.
     pub channels: String,
-    /// Data rate of the last uplink of the device.
+    /// Data rate of the device's last uplink.
     pub dr: u8,
-    /// The TXPower index that the device has last acknowledged.
+    /// The TXPower index that the device last acknowledged.
     pub tx_power: u8,
-    /// The NbTrans that the device has last acknowledged; 0 stands for 1.
+    /// The NbTrans value that the device last acknowledged. The value 0 is treated as 1.
     pub nb_trans: u8,
-    /// Whether the device was activated by personalisation (ABP). If this field is missing, a
-    /// device without root keys counts as an ABP device.
+    /// Whether the device was activated by personalisation (ABP). If this field is omitted, a
+    /// device without root keys is assumed to use ABP.
     pub abp: Option<bool>,
-    /// When the device was last asked for its status.
+    /// The time at which the device was last asked for its status.
     #[schemars(with = "Option<Time>")]
     pub status_requested_at: Option<WallTime>,
 }
@@ -88,22 +91,23 @@ impl core::fmt::Debug for ImportedSession {
     }
 }
 
-/// A downlink in the queue of the device's previous server. The previous server has either not sent
-/// this downlink yet, or still waits for the device's acknowledgement.
+/// A queued downlink, exported from the device's previous network server. The downlink is either
+/// unsent, or sent and awaiting the device's acknowledgement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImportedItem {
-    /// The downlink. `isPending` means that the previous server has already sent the downlink, with
-    /// the counter value `fCntDown`.
+    /// The downlink. Set `isPending` if the network server that you are migrating from has already
+    /// sent this downlink. In that case, `fCntDown` is the frame counter that was used.
     #[serde(flatten)]
     pub item: QueueItem,
-    /// Time at which the previous server sent the downlink. Null stands for the present time.
+    /// The time at which the old network server sent this imported downlink. If null, the time of
+    /// the import is used.
     #[schemars(with = "Option<Time>")]
     pub sent_at: Option<WallTime>,
 }
 
-/// This `Deserialize` is written by hand, because a derived one cannot read flattened fields with
-/// [`tolerant_json`].
+/// `Deserialize` is implemented by hand, because the derived implementation cannot read flattened
+/// fields through [`tolerant_json`].
 impl<'de> Deserialize<'de> for ImportedItem {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Default, Deserialize)]
@@ -118,24 +122,24 @@ impl<'de> Deserialize<'de> for ImportedItem {
     }
 }
 
-/// An import of many devices, at most 256.
+/// A request to import up to 256 devices at once.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct DevicesImport {
     /// The devices to import. The import is atomic: it writes all devices or none.
     pub devices: Vec<DeviceToImport>,
-    /// Whether the server only reports what the import would change, and writes nothing.
+    /// If true, the server reports what the import would change, but writes nothing.
     pub dry_run: bool,
     /// Whether to import only new devices, and to leave existing devices unchanged.
     pub new_only: bool,
-    /// Application of each new device for which the import names no application.
+    /// Default application for new devices that do not specify one.
     pub application_id: String,
-    /// Device profile of each new device for which the import names no device profile.
+    /// Default device profile for new devices that do not specify one.
     pub device_profile_id: String,
 }
 
-/// One of many devices to import. If the device already exists, the import changes only the given
-/// values.
+/// One device in a bulk import. If the device already exists, the import updates only the supplied
+/// fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 #[schemars(transform = needs("device"))]
@@ -144,63 +148,61 @@ pub struct DeviceToImport {
     pub device: GivenDevice,
     /// The root keys of the device.
     pub device_keys: Option<DeviceKeys>,
-    /// The present activation of the device. If this server already has the activation, the
-    /// device's counters stay unchanged.
+    /// The device's current LoRaWAN session. If the device already has the same session on this
+    /// server, its frame counters are left unchanged.
     pub session: Option<ImportedSession>,
-    /// Downlinks for the device, which replace the downlinks in its queue.
+    /// Downlinks that replace the contents of the device's queue.
     pub queue: Vec<ImportedItem>,
 }
 
-/// The registration of a device in an import of many devices. In an import, only the DevEUI of a
-/// device is required.
+/// A device's registration in a bulk import. Only the DevEUI is required.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(transform = needs("devEui"))]
 pub struct GivenDevice {
     /// DevEUI of the device.
     pub dev_eui: String,
-    /// Name of the device for people. A new device without a name gets its DevEUI as its name.
+    /// Human-readable name of the device. For a new device, the name defaults to the DevEUI.
     pub name: Option<String>,
-    /// Description of the device, as free text.
+    /// Free-form description of the device.
     pub description: Option<String>,
-    /// Application to which the device belongs, by id or name.
+    /// ID or name of the device's application.
     pub application_id: Option<String>,
-    /// Device profile of the device, by id or name.
+    /// ID or name of the device's profile.
     pub device_profile_id: Option<String>,
-    /// Whether an ABP device is allowed to start its uplink counter from 0 again.
+    /// Whether an ABP device is allowed to reset its uplink frame counter to 0.
     pub skip_fcnt_check: Option<bool>,
-    /// Whether the server ignores all frames of the device.
+    /// Whether the server ignores all frames from the device.
     pub is_disabled: Option<bool>,
-    /// Variables of the device: names and values for integrations. The given variables are added to
-    /// the existing variables of the device.
+    /// Key-value variables of the device, for use by integrations. The supplied variables are
+    /// merged into the device's existing variables.
     pub variables: Tags,
-    /// Tags of the device: names and values that every event of the device contains. The given tags
-    /// are added to the existing tags of the device.
+    /// Key-value tags, which are included in all of the device's events. The supplied tags are
+    /// merged into the device's existing tags.
     pub tags: Tags,
-    /// JoinEUI that the join-requests of the device must have. If the JoinEUI is empty or zero, the
-    /// device can send any JoinEUI.
+    /// The JoinEUI that the device must use in its join-requests. If this field is empty or zero,
+    /// any JoinEUI is accepted.
     pub join_eui: Option<String>,
 }
 
-/// The result of an import of many devices. With `dryRun`, the result describes what the import
-/// would do.
+/// The result of a bulk import. With `dryRun`, the result describes what the import would do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ImportReport {
-    /// Whether the server has only reported the changes and has written nothing.
+    /// Whether this was a dry run, in which nothing was written.
     pub dry_run: bool,
     /// Number of new devices.
     pub created: u32,
     /// Number of existing devices that the import changes.
     pub changed: u32,
-    /// Number of existing devices that already have all given values.
+    /// Number of existing devices that already match the imported data.
     pub unchanged: u32,
-    /// Number of existing devices that stay as they are because of `newOnly`.
+    /// Number of existing devices that were skipped because `newOnly` is set.
     pub kept: u32,
-    /// Number of devices that cannot be imported. Without `dryRun`, this number is always 0,
-    /// because one faulty device makes the whole call fail.
+    /// Number of devices that cannot be imported. This count is always zero except in a dry run.
+    /// Without `dryRun`, a single invalid device makes the whole request fail.
     pub refused: u32,
-    /// The result for each device, in the order of the devices in the request.
+    /// The result for each device, in request order.
     pub devices: Vec<DeviceVerdict>,
 }
 
@@ -219,23 +221,24 @@ impl ImportReport {
     }
 }
 
-/// The result of an import for one device.
+/// The import result for one device.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DeviceVerdict {
     /// DevEUI of the device.
     pub dev_eui: String,
-    /// What the import does with the device.
+    /// The action that the import takes for this device.
     pub action: ImportAction,
-    /// The values that the import changes, if the device already exists.
+    /// The fields that the import changes, if the device already exists.
     pub changes: Vec<DeviceChange>,
-    /// Remarks for the caller, for example about a given value that the import does not use.
+    /// Notes for the caller, for example that a supplied value was ignored.
     pub notes: Vec<String>,
-    /// The reason why the device cannot be imported, or an empty text if it can be imported.
+    /// An error message that explains why the device cannot be imported. Empty if there is no
+    /// error.
     pub error: String,
 }
 
-/// What an import does with a device.
+/// The action that an import takes for a device.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ImportAction {
@@ -246,7 +249,7 @@ pub enum ImportAction {
     /// The device exists and already matches the import.
     #[default]
     Unchanged,
-    /// The device exists, and `newOnly` protects it from changes.
+    /// The device already exists, and is skipped because `newOnly` is set.
     Kept,
     /// The device cannot be imported.
     Refused,
@@ -256,10 +259,10 @@ pub enum ImportAction {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DeviceChange {
-    /// Name of the changed value.
+    /// Name of the changed field.
     pub field: String,
-    /// The old value; empty for keys and long values.
+    /// The old value. Empty if the field holds secret keys or is too long to show.
     pub from: String,
-    /// The new value; empty for keys and long values.
+    /// The new value. Empty if the field holds secret keys or is too long to show.
     pub to: String,
 }

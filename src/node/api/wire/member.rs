@@ -1,4 +1,5 @@
-//! Events about the members of a cluster. ChirpStack's API has no events about members.
+//! The API's data types for cluster membership events. Membership events are not part of
+//! ChirpStack's API.
 
 use clock::WallTime;
 use schemars::JsonSchema;
@@ -6,53 +7,58 @@ use serde::{Deserialize, Serialize};
 
 use super::schema::Time;
 
-/// What happened to a member of the cluster. The events `suspected`, `unheard` and `heard` describe
-/// what the reporting node itself has observed. All other events come from the log, so every node
-/// reports them.
+/// The kind of a cluster membership event. The events `suspected`, `unheard` and `heard` are local:
+/// they describe whether this node can reach a member. All other kinds of membership event come
+/// from the replicated log, so every node reports them.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum MemberNews {
-    /// The member was admitted, but it does not have the complete log yet.
+    /// The member has been admitted to the cluster, but has not caught up with the replicated log
+    /// yet.
     Joining,
-    /// The member has caught up with the log, and the other members receive its messages.
+    /// The member has caught up with the replicated log, and is in contact with the other members.
     #[default]
     Up,
-    /// No node has received a message from the member for the time `cluster.ticktime`.
+    /// No node has heard from the member for at least `cluster.ticktime`.
     Down,
-    /// The other members receive messages from the member again. The member is still fetching the
-    /// log entries that it has missed.
+    /// The member is back in contact with the rest of the cluster. The member is catching up on the
+    /// log entries that it missed.
     Healing,
     /// The member is about to leave or to be removed.
     Leaving,
-    /// The member was down for so long that the cluster no longer waits for it. Of four or more
-    /// members, it may also have lost its vote.
+    /// The member has been down for longer than `cluster.autoclean`, so the cluster has stopped
+    /// waiting for it to come back. The member remains a Raft voter, unless removing it would make
+    /// the quorum smaller. For example, four voters need a quorum of three, but three voters need
+    /// only two. Removing a voter can shrink the quorum in this way only in a cluster of four or
+    /// more members.
     Cleaned,
     /// The node is no longer a member of the cluster.
     Left,
-    /// The member is cut off from the other members: it is silent, although it has not closed its
-    /// connections. If its machine has lost power, this event is a false alarm.
+    /// The member appears to be cut off by a network partition: it has gone silent without closing
+    /// its connections. A member that loses power also triggers this event, even though there is no
+    /// network partition.
     PartitionOccurred,
-    /// The member was cut off from the other members, and has now fetched all log entries that it
-    /// had missed.
+    /// The member has recovered from a network partition and has caught up on all the log entries
+    /// that it missed.
     PartitionHealed,
     /// This node has not received a message from the member for a while, or has lost the connection
     /// to it.
     Suspected,
-    /// This node and the nodes that it asked have received no message from the member for
-    /// `cluster.ticktime`.
+    /// The member has been silent for the whole `cluster.ticktime` timeout. This node has asked
+    /// other nodes, and they have not heard from the member either.
     Unheard,
-    /// This node receives messages from the member again.
+    /// This node is receiving messages from the member again.
     Heard,
 }
 
-/// An event about a member of the cluster.
+/// A cluster membership event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberEvent {
-    /// Number of the event. A request with this number as `after` returns the events that follow.
-    /// An event from the replicated log has the same number on every node.
+    /// Sequence number of the event. Pass this number as `after` to fetch the events that follow.
+    /// An event from the replicated log has the same sequence number on every node.
     pub sequence: u64,
     /// What happened to the member.
     pub event: MemberNews,
@@ -60,23 +66,25 @@ pub struct MemberEvent {
     pub name: String,
     /// Raft id of the member.
     pub node_id: u64,
-    /// When the event happened. An event from the replicated log has the time of the log. The time
-    /// of an event that only this node has seen comes from the node's clock.
+    /// When the event happened. An event from the replicated log has the same timestamp on every
+    /// node, based on the leader's clock. Locally observed events are timestamped with this node's
+    /// clock.
     #[schemars(with = "Time")]
     pub time: WallTime,
 }
 
-/// One page of events about members, in the order of their numbers.
+/// One page of cluster membership events, in sequence number order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberEventPage {
-    /// The events on this page.
+    /// The events in this page of results.
     pub events: Vec<MemberEvent>,
-    /// The value of `after` for the next page. `next` is null if a waiting call without `after`
-    /// gets no event.
+    /// The value to pass as `after` to fetch the next page. This field is null if the request had
+    /// no `after` parameter and timed out before any event arrived.
     #[schemars(with = "Option<u64>")]
     pub next: u64,
-    /// Whether events between `after` and this page are missing. The node has deleted the missing
-    /// events from memory, or they happened before the node started.
+    /// Whether any events are missing between the requested `after` position and the first event on
+    /// this page. Events can be missing because the node has discarded them from its buffer, or
+    /// because they happened before the node booted.
     pub missed: bool,
 }

@@ -2,8 +2,8 @@
 //! the same names as in ChirpStack's REST API, in camelCase. A field that is absent or null has its
 //! default value.
 //!
-//! Comments name each field that ChirpStack's API does not have. In JSON, times are in the format
-//! of RFC 3339, and bytes are in base64.
+//! If a field does not exist in ChirpStack's API, its comment says so. In JSON, times are in the
+//! format of RFC 3339, and bytes are in base64.
 
 mod account;
 mod application;
@@ -61,12 +61,12 @@ use serde::{Deserialize, Serialize};
 /// Tags: names and values that users attach to objects.
 pub type Tags = std::collections::BTreeMap<String, String>;
 
-/// An answer without content, written as `{}` in JSON.
+/// An empty response, written as `{}` in JSON.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct Empty {}
 
-/// The answer after an object was created.
+/// The response to a request that creates an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Created {
@@ -79,43 +79,45 @@ pub struct Created {
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "ListOf{T}")]
 pub struct List<T> {
-    /// Number of matching items on all pages of the list together.
+    /// Total number of matching items across all pages.
     pub total_count: u32,
     /// The items on this page. If `limit` was 0, there are no items.
     pub result: Vec<T>,
 }
 
-/// The filters, the order and the page of a list. A filter with an empty text matches every item.
+/// Filtering, sorting and pagination options for a list request. To disable one of this query's
+/// filters, set the field to the empty string.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ListQuery {
-    /// Maximum number of items on the page, at most 1,000. If the limit is 0, the answer contains
+    /// Maximum number of items on the page, at most 1,000. If the limit is 0, the response contains
     /// only the number of matching items.
     pub limit: u32,
     /// Number of matching items to skip before the page begins.
     pub offset: u32,
-    /// Text that the name, the EUI or the e-mail address of an item must contain. Upper and lower
-    /// case are equal.
+    /// A search string. An item matches if its name, EUI or e-mail address contains the string. The
+    /// search is case-insensitive.
     pub search: String,
-    /// Only items of the tenant with this id or name.
+    /// Restricts the list to items of the tenant with this id or name.
     pub tenant_id: String,
-    /// In a list of devices: only devices of the application with this id or name.
+    /// Restricts a device list to the application with this id or name.
     pub application_id: String,
-    /// In a list of devices: only devices whose device profile has this id or name.
+    /// Filters devices by device profile. Specify the profile's id or name.
     pub device_profile_id: String,
-    /// In a list of tenants: only tenants to which the user with this id or e-mail address belongs.
+    /// Restricts a tenant list to the tenants of one user, identified by id or e-mail address.
     pub user_id: String,
     /// The value by which the list is sorted: `NAME`, `DEV_EUI`, `GATEWAY_ID`, `LAST_SEEN_AT` or
     /// `DEVICE_PROFILE_NAME`.
     pub order_by: String,
     /// Whether the list is sorted in descending order.
     pub order_by_desc: bool,
-    /// In a list of API keys: only the keys of global administrators.
+    /// Whether to list only the API keys that have global administrator rights.
     pub is_admin: bool,
-    /// In a list of devices or gateways: only items that have all these tags with these values.
+    /// Filters devices or gateways by tags. An item matches only if it has every given tag with the
+    /// given value.
     pub tags: Tags,
-    /// In a list of device profiles: only profiles that belong to no tenant.
+    /// Whether to list only the device profiles that belong to no tenant.
     pub global_only: bool,
-    /// In a list of device profiles: only profiles that belong to a tenant.
+    /// Whether to list only the device profiles that belong to a tenant.
     pub tenant_only: bool,
 }

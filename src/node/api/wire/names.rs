@@ -1,7 +1,7 @@
-//! Reads the values of enums in ChirpStack's API. The server keeps the values of enums as texts. A
-//! client can write the name of a value in any spelling, or give its number, as protobuf's JSON
-//! mapping allows. Source: `common.proto` and `device_profile.proto` in `api/proto` of repository
-//! chirpstack/chirpstack.
+//! Deserializes the enums of ChirpStack's API. The server stores each enum value as a string. A
+//! client can specify an enum variant by name or by number, as in protobuf's JSON mapping. Case and
+//! punctuation in the name are ignored. Source: `common.proto` and `device_profile.proto` in
+//! `api/proto` of repository chirpstack/chirpstack.
 
 use core::fmt;
 
@@ -75,8 +75,8 @@ pub(super) fn measurement_kind<'de, D: Deserializer<'de>>(value: D) -> Result<St
 
 struct Name(&'static Names);
 
-/// Removes all characters but letters and digits, and returns the rest in upper case. For example,
-/// `LoRaWAN 1.0.3` and `LORAWAN_1_0_3` both become `LORAWAN103`.
+/// Normalizes a name by keeping only its letters and digits, and converting them to upper case. For
+/// example, `LoRaWAN 1.0.3` and `LORAWAN_1_0_3` both become `LORAWAN103`.
 fn squeezed(text: &str) -> String {
     text.chars().filter(char::is_ascii_alphanumeric).map(|one| one.to_ascii_uppercase()).collect()
 }
@@ -89,8 +89,8 @@ impl Visitor<'_> for Name {
         write!(f, "a name from {} to {}", first.unwrap_or(""), last.unwrap_or(""))
     }
 
-    /// Returns an unknown name unchanged. The API later refuses an unknown name with an error that
-    /// lists the known names.
+    /// Returns the string unchanged if it matches none of the enum's variants. When the API
+    /// validates the request, it rejects such a string with an error that lists the valid variants.
     fn visit_str<E: Error>(self, text: &str) -> Result<String, E> {
         const TEXT_LEN_MAX: usize = 64;
         let wanted = if text.len() <= TEXT_LEN_MAX { squeezed(text) } else { String::new() };

@@ -1,4 +1,4 @@
-//! Values of the API that describe the node itself. ChirpStack's API does not describe nodes.
+//! The API's data types that describe the node itself. ChirpStack's API does not describe nodes.
 
 use std::collections::BTreeMap;
 
@@ -13,26 +13,26 @@ use serde::{Deserialize, Serialize};
 pub enum NodeState {
     /// The node is not a member of a cluster yet, and waits for other nodes.
     Forming,
-    /// The node has not applied its complete log yet.
+    /// The node is starting up and has not applied all of its replicated log yet.
     #[default]
     Starting,
-    /// The node serves gateways and clients, and the log accepts changes.
+    /// The node is serving gateways and clients, and the cluster can commit changes.
     Ready,
-    /// The node serves gateways and clients, but the log accepts no changes, because there is no
-    /// quorum.
+    /// The node is serving gateways and clients, but the cluster cannot commit changes because
+    /// there is no quorum.
     NoQuorum,
     /// The node serves gateways and clients, but its disk has less free space than the configured
     /// reserve.
     DiskFull,
-    /// An operator has told the node to stop serving gateways, or its process is about to end.
-    /// Gateways and MQTT clients switch to other nodes.
+    /// The node is draining, either because an operator told it to stop serving gateways or because
+    /// it is shutting down. Gateways and MQTT clients switch to other nodes.
     Draining,
-    /// The node is stopping.
+    /// The node is shutting down.
     Stopping,
-    /// The node is a witness: it votes, and serves no gateway, no client and no device.
+    /// The node is a witness, which votes but does not serve gateways, clients or devices.
     Witness,
-    /// The node has left its cluster or was removed from it. After leaving its cluster, the node
-    /// runs alone, without gateways and devices.
+    /// The node has left its cluster or was removed from it. A node that has left its cluster runs
+    /// standalone and has no gateways or devices.
     Left,
 }
 
@@ -44,26 +44,25 @@ pub struct Health {
     pub ready: bool,
     /// The node's state.
     pub state: NodeState,
-    /// Load of the node in percent: the share of the last seconds in which the node's main loop was
-    /// busy.
+    /// The node's load: the percentage of the last few seconds during which its main loop was busy.
     pub load: u32,
-    /// The reason why the node is not ready, and what the operator can do. The answer of a ready
-    /// node does not have this field.
+    /// The reason why the node is not ready, with advice for the operator. This field is omitted
+    /// when the node is ready.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
-/// The addresses at which the node listens.
+/// The addresses that the node listens on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Listen {
-    /// Addresses at which the node receives datagrams from gateways (UDP).
+    /// UDP addresses on which the node listens for gateways.
     pub gateways: Vec<String>,
-    /// Address at which MQTT clients connect (TCP).
+    /// TCP address on which the node listens for MQTT clients.
     pub mqtt: String,
     /// Address of the HTTP server (TCP).
     pub http: String,
-    /// Port of the address at which MQTT clients connect.
+    /// Port on which the node listens for MQTT clients.
     pub mqtt_port: u16,
 }
 
@@ -71,7 +70,7 @@ pub struct Listen {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeInfo {
-    /// Version of the program that the node runs.
+    /// Version of Tern that the node is running.
     pub version: String,
     /// Raft id of the node.
     pub node_id: u64,
@@ -81,43 +80,44 @@ pub struct NodeInfo {
     pub cluster_name: String,
     /// The node's state.
     pub state: NodeState,
-    /// The reason why the node is not ready, and what the operator can do. The answer of a ready
-    /// node does not have this field.
+    /// The reason why the node is not ready, with advice for the operator. This field is omitted
+    /// when the node is ready.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// Seconds since the node started.
     pub uptime: u64,
-    /// Region for new device profiles that name no region.
+    /// Default region for new device profiles.
     pub region: String,
-    /// The addresses at which the node listens.
+    /// The addresses that the node listens on.
     pub listen: Listen,
     /// Path of the node's data folder.
     pub data: String,
     /// Number of objects of each kind, such as tenants, applications and devices.
     pub counts: BTreeMap<String, u64>,
-    /// Index of the last log entry that the node has applied.
+    /// Index of the last Raft log entry that the node has applied.
     pub applied: u64,
-    /// Sequence numbers of the oldest stored event and of the next new event.
+    /// The range of sequence numbers in the event log. The first number identifies the oldest
+    /// stored event, and the second number will be assigned to the next event.
     #[schemars(with = "[u64; 2]")]
     pub events: (u64, u64),
 }
 
-/// The kind of a metric, which says what its value means.
+/// The type of a Prometheus metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetricKind {
-    /// The metric is a count that only rises.
+    /// A counter, whose value only increases.
     Counter,
-    /// The metric can rise and fall.
+    /// A gauge, whose value can go up and down.
     Gauge,
-    /// The metric counts durations in buckets. Each set of labels has one sample for each bucket,
-    /// followed by one sample with the sum of all durations in seconds. Only bucket samples have
-    /// the label `le`, which is the upper limit of the bucket in seconds. A bucket also counts the
-    /// durations of all buckets before it. The last bucket has the limit `+Inf`, so it counts every
-    /// duration.
+    /// A histogram of durations. For each label set, there is one sample per bucket, followed by a
+    /// sample that holds the sum of all durations in seconds. Only bucket samples have the label
+    /// `le`, which is the upper limit of the bucket in seconds. Buckets are cumulative: each bucket
+    /// includes the counts of all lower buckets. The last bucket's upper limit is `+Inf`, so that
+    /// bucket counts every observation.
     Histogram,
 }
 
-/// A sample of a metric: the labels with their values, and the measured number.
+/// One sample of a metric, consisting of label-value pairs and the measured value.
 pub type Sample = (Vec<(&'static str, String)>, f64);
 
 /// One metric of the node, with all its samples.
@@ -126,9 +126,9 @@ pub struct Metric {
     /// Name of the metric. Every name begins with `tern_`, and the name of a counter ends with
     /// `_total`.
     pub name: &'static str,
-    /// What the metric measures, in one sentence.
+    /// A one-sentence description of the metric.
     pub help: &'static str,
-    /// The kind of the metric, which says what its value means.
+    /// The Prometheus type of the metric.
     pub kind: MetricKind,
     /// The samples of the metric, each with its labels and its value.
     pub samples: Vec<Sample>,

@@ -9,28 +9,29 @@ use serde::{Deserialize, Serialize};
 use super::schema::{Time, needs};
 use super::{Tags, names};
 
-/// A device profile. Most fields are settings of ChirpStack's API that this server uses or stores.
-/// The server refuses a profile that asks for an unsupported function, like class C. The server
-/// ignores all settings of ChirpStack's API that are not among these fields.
+/// A device profile. Most fields come from ChirpStack's API, and Tern either uses them or just
+/// stores them. The server rejects a profile that requires an unsupported feature, such as class C.
+/// Any ChirpStack setting that is not listed here is ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(transform = needs("name"))]
 pub struct DeviceProfile {
     /// UUID of the profile, assigned by the server.
     pub id: String,
-    /// Tenant that owns the profile. Every tenant can use a profile that belongs to no tenant.
+    /// Tenant that owns the profile. A profile without a tenant is available to all tenants.
     pub tenant_id: String,
     /// Name of the profile, unique in the tenant.
     pub name: String,
-    /// Description of the profile, as free text.
+    /// Free-form description of the profile.
     pub description: String,
-    /// Region of the devices, like `EU868` or `US915`. If the profile names no region, the region
-    /// in the server's configuration applies. Answers of the API always name the region.
+    /// Region of the devices, like `EU868` or `US915`. If the profile specifies no region, the
+    /// server's configured region is used. API responses always include the region.
     #[serde(deserialize_with = "names::region")]
     #[schemars(extend("enum" = lorawan::REGIONS.map(|region| region.name)))]
     pub region: String,
     /// LoRaWAN version of the devices: `LORAWAN_1_0_0` to `LORAWAN_1_0_4`, or `LORAWAN_1_1_0`. If
-    /// this field is empty, `LORAWAN_1_0_3` applies. Answers of the API always name the version.
+    /// this field is empty, it defaults to `LORAWAN_1_0_3`. API responses always include the
+    /// LoRaWAN version.
     #[serde(deserialize_with = "names::mac_version")]
     #[schemars(extend("enum" = names::listed(names::MAC_VERSIONS)))]
     pub mac_version: String,
@@ -38,84 +39,88 @@ pub struct DeviceProfile {
     #[serde(deserialize_with = "names::revision")]
     #[schemars(extend("enum" = names::listed(names::REVISIONS)))]
     pub reg_params_revision: String,
-    /// Name of the ADR algorithm. The server accepts only `default` or an empty text.
+    /// Name of the ADR algorithm. The server accepts only `default` or an empty string.
     pub adr_algorithm_id: String,
-    /// Language of the payload codec. The server accepts only `NONE`, because it has no codecs yet.
+    /// Language of the payload codec. The server accepts only `NONE`, because payload codecs are
+    /// not supported yet.
     #[serde(deserialize_with = "names::codec")]
     pub payload_codec_runtime: String,
-    /// Script of the payload codec. The server stores and returns the script, but does not run it.
+    /// Script of the payload codec. The server stores and returns the codec script, but does not
+    /// run it.
     pub payload_codec_script: String,
     /// Whether the server empties the downlink queue when the device activates.
     pub flush_queue_on_activate: bool,
-    /// Expected time between two uplinks in seconds. The server stores and returns this value, but
+    /// Expected interval between uplinks, in seconds. The server stores and returns this value, but
     /// does not use it.
     pub uplink_interval: u32,
-    /// How many times a day the server asks the device for its status; 0 stands for never.
+    /// How many times a day the server requests the device's status. The value 0 disables status
+    /// requests.
     pub device_status_req_interval: u32,
     /// Whether the device supports over-the-air activation.
     pub supports_otaa: bool,
-    /// Whether the device supports class B. The server refuses `true`, because it does not support
-    /// class B yet.
+    /// Whether the device supports class B. The server rejects `true`, because class B is not
+    /// supported yet.
     pub supports_class_b: bool,
-    /// Whether the device supports class C. The server refuses `true`, because it does not support
-    /// class C yet.
+    /// Whether the device supports class C. The server rejects `true`, because class C is not
+    /// supported yet.
     pub supports_class_c: bool,
-    /// RECEIVE_DELAY1 of an ABP device in seconds; 0 stands for 1.
+    /// RECEIVE_DELAY1 of an ABP device, in seconds. The value 0 is treated as 1.
     pub abp_rx1_delay: u32,
     /// RX1 data rate offset of an ABP device.
     pub abp_rx1_dr_offset: u32,
     /// RX2 data rate of an ABP device.
     pub abp_rx2_dr: u32,
-    /// RX2 frequency of an ABP device in hertz; 0 stands for the default frequency of the region.
+    /// RX2 frequency of an ABP device, in hertz. The value 0 selects the region's default.
     pub abp_rx2_freq: u32,
-    /// Tags of the profile: names and values that the user chooses. Every event of the devices with
-    /// this profile contains the profile's tags.
+    /// User-defined key-value tags for the profile. The profile's tags are included in every event
+    /// from a device that uses the profile.
     pub tags: Tags,
-    /// What each value of the decoded payloads measures. The server stores and returns this
-    /// setting, but does not use it.
-    pub measurements: BTreeMap<String, Measurement>,
-    /// Whether new measurements are added to the profile automatically. The server stores and
+    /// Descriptions of the measurements contained in decoded payloads. The server stores and
     /// returns this setting, but does not use it.
+    pub measurements: BTreeMap<String, Measurement>,
+    /// Whether ChirpStack would automatically add newly seen payload fields, such as a temperature,
+    /// to the profile's `measurements`. The server stores and returns this setting, but does not
+    /// use it.
     pub auto_detect_measurements: bool,
-    /// Whether the devices can use roaming. The server stores and returns this setting, but does
-    /// not use it, because it has no roaming yet.
+    /// Whether the devices can use roaming. The server stores and returns this setting, but ignores
+    /// it, because roaming is not supported yet.
     pub allow_roaming: bool,
-    /// Name of a region configuration of ChirpStack, like `eu868`. For example, `us915_1` stands
-    /// for the channels 8-15 and 65.
+    /// Name of a ChirpStack region configuration, such as `eu868`. For example, `us915_1` selects
+    /// channels 8-15 and 65.
     pub region_config_id: String,
-    /// Whether the device is a relay. The server refuses the value `true`, because it does not
-    /// support relays yet.
+    /// Whether the device is a relay. The server rejects `true`, because relays are not supported
+    /// yet.
     pub is_relay: bool,
-    /// Whether the device can send through a relay. The server refuses the value `true`, because it
-    /// does not support relays yet.
+    /// Whether the device can send through a relay. The server rejects `true`, because relays are
+    /// not supported yet.
     pub is_relay_ed: bool,
-    /// The RECEIVE_DELAY1 that the device should use, in seconds; 0 stands for 1.
+    /// The RECEIVE_DELAY1 that the device should use, in seconds. The value 0 is treated as 1.
     pub rx1_delay: u32,
-    /// Uplink channels in a region with a fixed channel plan, written as `8-15+65`. If the profile
-    /// names no channels, the channels in the server's configuration apply. ChirpStack's API does
-    /// not have this field.
+    /// The uplink channels to use if the region has a fixed channel plan. For example, `8-15+65`
+    /// selects channels 8 to 15 and channel 65. If the profile specifies no channels, the server's
+    /// configured channels are used. ChirpStack's API does not have this field.
     pub channels: String,
     /// Frequencies of up to five extra channels in hertz, for a region with a dynamic channel plan.
     /// ChirpStack's API does not have this field.
     pub extra_channels: Vec<u32>,
-    /// Time in seconds after which a confirmed downlink without an acknowledgement counts as lost.
-    /// The value 0 means that a downlink is lost if the next uplink does not acknowledge it.
-    /// ChirpStack's API does not have this field.
+    /// Timeout in seconds after which an unacknowledged confirmed downlink is considered lost. The
+    /// value 0 means that the device must acknowledge a confirmed downlink in its very next uplink,
+    /// or the downlink is considered lost. ChirpStack's API does not have this field.
     pub confirmed_timeout: u32,
 }
 
-/// What one value of the decoded payloads measures.
+/// Describes one measurement in a device's decoded payloads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Measurement {
-    /// Name of the measured value for people.
+    /// Human-readable name of the measurement.
     pub name: String,
-    /// Kind of the measured value: `UNKNOWN`, `COUNTER`, `ABSOLUTE`, `GAUGE` or `STRING`.
+    /// Type of the measurement: `UNKNOWN`, `COUNTER`, `ABSOLUTE`, `GAUGE` or `STRING`.
     #[serde(deserialize_with = "names::measurement_kind")]
     pub kind: String,
 }
 
-/// A device profile, with the times of creation and last change.
+/// A device profile, with creation and modification timestamps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DeviceProfileDetails {
@@ -129,7 +134,7 @@ pub struct DeviceProfileDetails {
     pub updated_at: Option<WallTime>,
 }
 
-/// A device profile in a list.
+/// One entry in a list of device profiles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DeviceProfileListItem {

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 /// A JSON object with any fields.
 pub(super) type Object = Map<String, Value>;
 
-/// Replaces [`clock::WallTime`] in schemas by a text in the format of RFC 3339.
+/// Represents [`clock::WallTime`] in JSON schemas, as an RFC 3339 string.
 pub(super) enum Time {}
 
 impl JsonSchema for Time {
@@ -26,8 +26,9 @@ impl JsonSchema for Time {
     }
 }
 
-/// Marks a field as required, because the server refuses every request without it. In the schemas
-/// of answers, the field is already marked as required.
+/// Marks `field` as required in a schema, because the server rejects requests that omit the field.
+/// This is needed only for request schemas. In a response schema, `field` is marked as required
+/// automatically.
 pub(super) fn needs(field: &'static str) -> impl FnMut(&mut Schema) {
     move |schema| {
         let required = schema.ensure_object().entry("required").or_insert_with(|| json!([]));

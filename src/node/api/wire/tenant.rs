@@ -14,31 +14,31 @@ use super::schema::{Time, needs};
 pub struct Tenant {
     /// UUID of the tenant, assigned by the server.
     pub id: String,
-    /// Name of the tenant. No two tenants have the same name.
+    /// Name of the tenant. Tenant names are unique.
     pub name: String,
-    /// Description of the tenant, as free text.
+    /// Free-form description of the tenant.
     pub description: String,
     /// Whether the tenant can own gateways.
     pub can_have_gateways: bool,
-    /// Maximum number of gateways that the tenant can own; 0 stands for any number.
+    /// Maximum number of gateways that the tenant can own. The value 0 means unlimited.
     pub max_gateway_count: u32,
-    /// Maximum number of devices that the tenant can own; 0 stands for any number.
+    /// Maximum number of devices that the tenant can own. The value 0 means unlimited.
     pub max_device_count: u32,
-    /// Whether only this tenant gets uplinks from its gateways. The server stores and returns this
-    /// setting, but does not use it yet.
+    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways. The
+    /// server stores and returns this setting, but does not use it yet.
     pub private_gateways_up: bool,
-    /// Whether only this tenant can send downlinks through its gateways. The server stores and
-    /// returns this setting, but does not use it yet.
+    /// Whether other tenants are barred from sending downlinks through this tenant's gateways. The
+    /// server stores and returns this setting, but does not use it yet.
     pub private_gateways_down: bool,
-    /// Tags of the tenant: names and values that the user chooses.
+    /// User-defined key-value tags for the tenant.
     pub tags: Tags,
 }
 
-/// A tenant, with the times of creation and last change.
+/// A tenant, with creation and modification timestamps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TenantDetails {
-    /// The data of the tenant.
+    /// The tenant's details.
     pub tenant: Tenant,
     /// When the tenant was created.
     #[schemars(with = "Option<Time>")]
@@ -48,7 +48,7 @@ pub struct TenantDetails {
     pub updated_at: Option<WallTime>,
 }
 
-/// A tenant in a list.
+/// One entry in a list of tenants.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TenantListItem {
@@ -60,75 +60,77 @@ pub struct TenantListItem {
     /// When the tenant was last changed.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
-    /// Name of the tenant. No two tenants have the same name.
+    /// Name of the tenant. Tenant names are unique.
     pub name: String,
     /// Whether the tenant can own gateways.
     pub can_have_gateways: bool,
-    /// Whether only this tenant gets uplinks from its gateways. The server stores and returns this
-    /// setting, but does not use it yet.
+    /// Whether other tenants are barred from receiving uplinks through this tenant's gateways. The
+    /// server stores and returns this setting, but does not use it yet.
     pub private_gateways_up: bool,
-    /// Whether only this tenant can send downlinks through its gateways. The server stores and
-    /// returns this setting, but does not use it yet.
+    /// Whether other tenants are barred from sending downlinks through this tenant's gateways. The
+    /// server stores and returns this setting, but does not use it yet.
     pub private_gateways_down: bool,
-    /// Maximum number of gateways that the tenant can own; 0 stands for any number.
+    /// Maximum number of gateways that the tenant can own. The value 0 means unlimited.
     pub max_gateway_count: u32,
-    /// Maximum number of devices that the tenant can own; 0 stands for any number.
+    /// Maximum number of devices that the tenant can own. The value 0 means unlimited.
     pub max_device_count: u32,
 }
 
-/// The rights of a user in a tenant. If none of the flags `isAdmin`, `isDeviceAdmin` and
+/// A user's permissions in a tenant. If none of the flags `isAdmin`, `isDeviceAdmin` and
 /// `isGatewayAdmin` is set, the user can only read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TenantUser {
-    /// Tenant in which the user has the rights.
+    /// The tenant that these permissions apply to.
     pub tenant_id: String,
-    /// Identifier of the user. The caller can leave out the identifier if `email` is given.
+    /// Identifier of the user. The user ID can be omitted if `email` is given.
     pub user_id: String,
-    /// Whether the user can change everything in the tenant.
+    /// Whether the user is allowed to modify everything in the tenant.
     pub is_admin: bool,
-    /// Whether the user can change devices, applications and device profiles.
+    /// Whether the user is allowed to manage the tenant's devices, applications and device
+    /// profiles.
     pub is_device_admin: bool,
-    /// Whether the user can change gateways.
+    /// Whether the user is allowed to manage the tenant's gateways.
     pub is_gateway_admin: bool,
     /// E-mail address of the user.
     pub email: String,
 }
 
-/// The rights of a user in a tenant, with the times of creation and last change.
+/// A user's permissions in a tenant, with creation and modification timestamps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TenantUserDetails {
-    /// The rights of the user in the tenant.
+    /// The user's permissions in the tenant.
     pub tenant_user: TenantUser,
-    /// When the user was added to the tenant.
+    /// The time at which the user was added to the tenant.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the user's rights last changed.
+    /// The time of the most recent change to the user's permissions.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
 }
 
-/// A user of a tenant in a list.
+/// One entry in the list of a tenant's users.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TenantUserListItem {
-    /// Tenant in which the user has the rights.
+    /// The tenant that these permissions apply to.
     pub tenant_id: String,
     /// Identifier of the user.
     pub user_id: String,
-    /// When the user was added to the tenant.
+    /// The time at which the user was added to the tenant.
     #[schemars(with = "Option<Time>")]
     pub created_at: Option<WallTime>,
-    /// When the user's rights last changed.
+    /// The time of the most recent change to the user's permissions.
     #[schemars(with = "Option<Time>")]
     pub updated_at: Option<WallTime>,
     /// E-mail address of the user.
     pub email: String,
-    /// Whether the user can change everything in the tenant.
+    /// Whether the user is allowed to modify everything in the tenant.
     pub is_admin: bool,
-    /// Whether the user can change devices, applications and device profiles.
+    /// Whether the user is allowed to manage the tenant's devices, applications and device
+    /// profiles.
     pub is_device_admin: bool,
-    /// Whether the user can change gateways.
+    /// Whether the user is allowed to manage the tenant's gateways.
     pub is_gateway_admin: bool,
 }

@@ -1,47 +1,52 @@
-//! The state of an upgrade, and the rotation of the cluster's cookie.
+//! The API's data types for cluster upgrades and for rotating the cluster cookie (the shared
+//! secret).
 
 use cluster::rotation::Phase;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The version of one member.
+/// Version information for one cluster member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberLevel {
     /// Name of the member, like `tern@host`.
     pub name: String,
-    /// The highest feature level that the member's version of Tern knows.
+    /// The highest feature level (version of the log format) that the member's Tern binary
+    /// supports.
     pub feature_level: u32,
-    /// Whether the node that answers the call can reach the member now.
+    /// Whether the member is currently reachable from the node that handled the request.
     pub running: bool,
 }
 
-/// How far an upgrade of the cluster is.
+/// The progress of a cluster upgrade.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UpgradeInfo {
-    /// The feature level of the cluster. Every version of Tern that knows it can be a member.
+    /// The cluster's feature level, which is the version of its replicated log format. To be a
+    /// member, a node must run a version of Tern that supports the cluster's log format.
     pub feature_level: u32,
-    /// Whether no member knows a higher feature level than the cluster uses.
+    /// Whether the upgrade is finished. An upgrade is finished when the cluster uses the highest
+    /// feature level that any member supports.
     pub finished: bool,
     /// All members, sorted by raft id.
     pub members: Vec<MemberLevel>,
-    /// What the answering node's version can do only after the finish.
+    /// Features that the responding node supports but keeps disabled until the upgrade is finished.
     pub switched_off: Vec<String>,
-    /// What the operator does next; null if the upgrade is finished.
+    /// The next step for the operator, or null if the upgrade is finished.
     pub next_step: Option<String>,
 }
 
-/// A phase of the rotation of the cookie.
+/// A phase in the rotation of the cluster cookie (the shared secret).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RotationPhase {
-    /// The members accept the new cookie beside the old one.
+    /// Members accept both the old and the new cluster cookie.
     #[default]
     Accept,
-    /// The members call each other with the new cookie.
+    /// Members use the new shared secret (cluster cookie) to authenticate their outgoing
+    /// connections.
     Use,
-    /// The members refuse the old cookie.
+    /// Members no longer accept the old cluster cookie (shared secret).
     Drop,
 }
 
@@ -65,18 +70,20 @@ impl From<RotationPhase> for Phase {
     }
 }
 
-/// How far a rotation of the cookie has come.
+/// Reports the progress of replacing the cluster cookie (the shared secret).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CookieRotation {
-    /// The last phase that was carried out.
+    /// The latest phase that the cookie rotation has reached.
     pub phase: RotationPhase,
-    /// Whether the call has continued a rotation that had begun before.
+    /// Whether this request resumed a rotation that had been started earlier.
     pub resumed: bool,
-    /// The members that have stored the phase.
+    /// The members that have completed the latest phase of the cookie rotation and saved their
+    /// progress.
     pub reached: Vec<String>,
-    /// The members that were away. They need `tern cluster cookie import`.
+    /// The members that were unreachable while the cluster cookie was being replaced. Run
+    /// `tern cluster cookie import` on each unreachable member to give it the new cookie.
     pub left_behind: Vec<String>,
-    /// The members that were started with a replaced cookie in the setting `cluster.cookie`.
+    /// The members whose `cluster.cookie` setting still contains an outdated cluster cookie.
     pub outdated_settings: Vec<String>,
 }

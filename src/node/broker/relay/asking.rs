@@ -1,11 +1,22 @@
-//! Asks a holder of a topic's slot which nodes have no subscriber (`routing.mode = ring`).
+//! Route lookups for `routing.mode = ring`, in which the route table is sharded across nodes.
+//! Before forwarding a message, a node sends a lookup request to a peer that stores the routes for
+//! the message's topic. The response lists the nodes that have no subscriber for the topic.
 //!
-//! Until the answer arrives, the message keeps its place in the stream to each node that may want
-//! it. The answer only takes messages out of streams. A lost or outdated answer therefore costs
-//! traffic, but never a message or its order.
+//! The broker does not wait for the response before queueing the message. The broker immediately
+//! queues a copy for every node that might have a subscriber, so that later messages cannot
+//! overtake it. Each copy waits in its send queue until the route lookup completes. If a node turns
+//! out to have no subscriber, the broker removes the message from that node's send queue. A route
+//! lookup is therefore only an optimisation that saves traffic. If the route lookup fails, the
+//! message goes to every node that might have a subscriber. At worst, a node receives a message
+//! that it does not need. No message is lost or reordered.
 //!
-//! A holder may lag behind the asking node. Each node therefore counts its new filters, and tells
-//! all nodes this count, its *edition*. An answer from an older edition is ignored.
+//! A lookup response can be stale, because the responding node might not have heard about a new
+//! subscription yet. To let its peers detect outdated routes, each node gives its list of topic
+//! filters a version number (`edition`). Whenever a node adds a topic filter, it increments the
+//! version number and broadcasts the new value. For each node without a subscriber, the response
+//! states which version of that node's filter list was checked. For example, a response might say
+//! that version 5 of node A's filter list has no match. If the broker knows that A's list has
+//! reached version 6, it ignores the stale result and sends the message to A.
 
 use std::collections::BTreeMap;
 
@@ -18,26 +29,30 @@ use super::ring::slot_of;
 use super::wire::Editions;
 use super::{Letter, Relay};
 
-/// Longest time that a message waits for an answer.
+/// Timeout for a route lookup. A message waits at most this long before it is forwarded.
 const ANSWER_WITHIN: Duration = Duration::from_millis(200);
-/// Maximum number of open questions. Further messages are sent without a question.
+/// Maximum number of route lookups in flight. While this many lookups are in flight, the broker
+/// does not start a lookup for a new message. Instead, the broker forwards the message to every
+/// node that might have a subscriber.
 const OPEN_MAX: usize = 1_000;
-/// Longest topic in a question, in bytes.
+/// Maximum length in bytes of the topic in a route lookup request.
 const TOPIC_BYTES_MAX: usize = 512;
 
-/// A message in the stream to a node that may have no subscriber.
+/// A message that is on hold in a peer's send queue. The message waits until this node finds out
+/// whether the peer has a subscriber for the topic.
 #[derive(Debug)]
 pub(super) struct Doubt {
     pub(super) node: NodeId,
     pub(super) ticket: u64,
-    /// The edition of that node at the time of the message.
+    /// The version number of the peer's topic filter list. This is the newest version of that list
+    /// that this node had heard of when the message was queued.
     pub(super) edition: u64,
 }
 
-/// The questions that have no answer yet.
+/// The route lookups that are awaiting a response.
 #[derive(Debug, Default)]
 pub(super) struct Questions {
-    /// Number of the newest question.
+    /// The ID of the most recent route lookup request.
     pub(super) number: u64,
     open: BTreeMap<u64, (Instant, Vec<Doubt>)>,
     unsent: BTreeMap<NodeId, Vec<(u64, String)>>,
@@ -50,7 +65,11 @@ impl Questions {
 }
 
 impl Relay {
-    /// Holds a message back in some streams, if there is a holder to ask.
+    /// Starts a route lookup on another node. The response lists the nodes that do not subscribe to
+    /// `topic`. The caller has already put a copy of the message in several peers' send queues. The
+    /// `doubts` argument lists these copies. The queued copies stay on hold until the route lookup
+    /// completes or times out. This method does nothing if no reachable node holds the topic's
+    /// shard of the route table.
     pub(super) fn ask(&mut self, now: Instant, topic: &str, doubts: Vec<Doubt>) {
         if doubts.is_empty()
             || self.questions.open.len() >= OPEN_MAX
@@ -71,7 +90,9 @@ impl Relay {
         unsent.entry(*holder).or_default().push((*number, topic.to_owned()));
     }
 
-    /// Sends the new questions, and releases the messages that have waited too long.
+    /// Sends the lookup requests that have not been sent yet. This method also expires route
+    /// lookups that have timed out. When a lookup times out, the waiting message is sent to every
+    /// peer that might have a subscriber.
     pub(super) fn tend_questions(&mut self, now: Instant) {
         let unsent = core::mem::take(&mut self.questions.unsent);
         self.letters.extend(unsent.into_iter().map(|(to, all)| (to, Letter::WhoLacks(all))));

@@ -1,10 +1,14 @@
-//! Exchanges routes and messages with the brokers of the other nodes.
+//! Exchanges routes and MQTT messages with the brokers on the other nodes.
 //!
-//! Each broker has one ordered stream to each other broker. A stream begins with all filters of its
-//! sender, and continues with changes of these filters and with messages. Only the owner of a route
-//! changes it. A node that cannot be reached is *masked*: its routes stay, no client waits for it,
-//! and messages with QoS 1 or 2 wait for its return. A node whose filters are not all known yet
-//! gets every message.
+//! Each broker has one ordered stream to each of the other brokers. Every broker-to-broker stream
+//! begins with the full list of topic filters that the sender's clients subscribe to. After this
+//! initial list, the stream carries forwarded MQTT messages and subscription changes. A route says
+//! that a node has subscribers for a topic filter. Each node owns the routes for its own
+//! subscribers, and no other node adds or removes those routes. An unreachable node is called
+//! *masked*. While a node is unreachable, the other brokers remember its subscriptions and buffer
+//! QoS 1 and 2 messages for it. Acknowledgements to clients do not wait for an unreachable node.
+//! Until a peer's full list of topic filters has arrived, the broker forwards every message to that
+//! peer.
 
 mod asking;
 mod outbox;
@@ -29,27 +33,35 @@ use self::ring::{Share, Tallies};
 use self::wire::Parcel;
 pub(crate) use self::wire::{Forwarded, Item, Letter};
 
-/// A node that confirms nothing for this long is masked, even if its link seems to work.
+/// If a peer acknowledges no data for this long, it is treated as unreachable, even if its link
+/// appears to be up.
 const MASK_AFTER: Duration = Duration::from_secs(3);
-/// A node that confirms nothing for this long loses its routes and its waiting messages.
+/// If a peer has not acknowledged anything for this long, this node forgets the peer's
+/// subscriptions and discards the messages queued for the peer.
 const PURGE_AFTER: Duration = Duration::from_secs(15 * 60);
-/// Size of the messages that wait for one node, above which QoS 0 messages are dropped.
+/// QoS 0 messages for a peer are dropped when that peer's outgoing queue holds this many bytes of
+/// messages.
 const QOS0_BYTES_MAX: usize = 8 << 20;
-/// Maximum size of the messages that wait for a masked node.
+/// Maximum total size in bytes of the messages queued for an unreachable peer.
 const MASKED_BYTES_MAX: usize = 32 << 20;
-/// Maximum size of the messages that wait for a node that answers.
+/// Maximum total size in bytes of the messages queued for a reachable peer.
 const WAITING_BYTES_MAX: usize = 256 << 20;
-/// Size of one part of the list of all filters.
+/// Chunk size in bytes for sending this node's full list of topic filters to a peer.
 const COPY_BYTES: usize = 32 << 10;
 
-/// For some nodes, the newest item that each must confirm.
+/// A set of acknowledgements to wait for. Every item that this node sends to a peer has a sequence
+/// number, called a *ticket*. The map gives, for each peer, the last sequence number that the peer
+/// must acknowledge. For example, the value 7 means that the peer must acknowledge all items up to
+/// and including item 7.
 pub(crate) type Tickets = BTreeMap<NodeId, u64>;
 
-/// The nodes for a message. A node has its edition here if only a holder knows whether it wants the
-/// message.
+/// The nodes to which an MQTT message should be forwarded. A node that might or might not have a
+/// subscriber maps to `Some`. `Some` contains the version number of that node's topic filter list,
+/// as last reported to this broker.
 pub(super) type Targets = BTreeMap<NodeId, Option<u64>>;
 
-/// The receiving end of another broker's stream.
+/// The receiving end of the ordered stream from another broker. The other broker uses the stream to
+/// forward MQTT messages and to report changes to its subscriptions.
 #[derive(Debug)]
 struct Inbox {
     stream: u64,
@@ -57,7 +69,8 @@ struct Inbox {
     seat: Seat,
     tally: Tally,
     is_whole: bool,
-    /// The slots for which the stream carries filters.
+    /// This node's part of the sharded route table. The peer sends only the topic filters that this
+    /// node is responsible for storing.
     share: Share,
     edition: u64,
 }
@@ -65,12 +78,13 @@ struct Inbox {
 #[derive(Debug)]
 struct Peer {
     outbox: Outbox,
-    /// The slots for which the outbox carries filters.
+    /// The part of the sharded route table that the peer is responsible for storing. This node
+    /// sends a topic filter to the peer only if the peer is responsible for that filter.
     share: Share,
     inbox: Option<Inbox>,
-    /// Whether the link to the node has failed, and has not worked since.
+    /// Whether the link to the peer is currently down.
     is_cut: bool,
-    /// Whether the log counts the node as down.
+    /// Whether the peer is marked as down in the replicated state.
     is_down: bool,
 }
 
@@ -84,31 +98,39 @@ impl Peer {
     }
 }
 
-/// The routes of the other nodes, and the streams to and from them.
+/// The part of the broker that communicates with the other nodes. The relay tracks the other nodes'
+/// MQTT subscriptions and exchanges MQTT messages with those nodes.
 #[derive(Debug)]
 pub(super) struct Relay {
     node: NodeId,
-    /// Whether this node sends its filters without wildcards only to their holders.
+    /// Whether the table of MQTT routes is sharded across the nodes. A sharded route table is
+    /// divided into slots. A topic filter without wildcards is assigned to a slot by its hash. Each
+    /// node stores only some slots of the route table, so its peers send it only the topic filters
+    /// in those slots.
     divides: bool,
     shares: BTreeMap<NodeId, Share>,
     questions: Questions,
-    /// Rises with each new filter of this node, and with each start.
+    /// The version number of this node's list of topic filters. This counter increases at every
+    /// boot and whenever the node adds a topic filter. If the route table is not sharded, the
+    /// counter is unused, and adding a topic filter does not increment it.
     edition: u64,
     table: RouteTable,
     peers: BTreeMap<NodeId, Peer>,
-    /// The filters of this node.
+    /// Counts and checksums of this node's topic filters.
     own: Tallies,
-    /// The highest count of a connection's stamp that this node knows.
+    /// A logical clock that determines which of a client's connections is newer. Every client
+    /// connection is given a timestamp, and this field holds the highest timestamp that this node
+    /// has seen.
     pub(super) clock: u64,
-    /// Number of messages that were dropped on their way to another node.
+    /// Number of messages dropped while being forwarded to another node.
     pub(super) dropped: u64,
-    /// The letters to send.
+    /// Outgoing protocol messages for other brokers, each with its destination node.
     pub(super) letters: Vec<(NodeId, Letter)>,
     sweep_at: Option<Instant>,
 }
 
 impl Relay {
-    /// * `boot`: number of starts of this node.
+    /// * `boot`: this node's boot counter.
     pub(super) fn new(node: NodeId, boot: u64, divides: bool) -> Self {
         let mut questions = Questions::default();
         questions.number = boot << 44;
@@ -132,9 +154,10 @@ impl Relay {
         self.peers.is_empty()
     }
 
-    /// Sets the other nodes, each with whether the log counts it as down.
+    /// Replaces the set of peers. The map value for each peer says whether the replicated state
+    /// marks that peer as down.
     ///
-    /// * `draw`: returns a random number.
+    /// * `draw`: a callback that returns a random number.
     pub(super) fn set_peers(
         &mut self,
         all: &BTreeMap<NodeId, bool>,
@@ -157,11 +180,13 @@ impl Relay {
         }
     }
 
-    /// Records that the link to a node works, or has failed.
+    /// Records that the link to a peer has come up or gone down.
     pub(super) fn handle_line(&mut self, now: Instant, node: NodeId, up: bool) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         peer.is_cut = !up;
-        // The answer to this item shows whether the node still knows the stream.
+        // Send the peer something that it must acknowledge. Send the value of our logical clock,
+        // because it does no harm if the peer receives that value twice. The acknowledgement
+        // reveals whether the peer has lost what we sent earlier, for example because it restarted.
         peer.outbox.push(now, Kind::News, Item::Clock(self.clock).to_bytes());
         if up {
             (peer.outbox.silent_since, peer.outbox.probe_at) = (Some(now), Some(now));
@@ -174,12 +199,12 @@ impl Relay {
         }
     }
 
-    /// Returns the other nodes that are not masked.
+    /// Returns the peers that are currently considered reachable.
     pub(super) fn unmasked(&self, now: Instant) -> impl Iterator<Item = NodeId> {
         self.peers.iter().filter(move |(_, peer)| !peer.is_masked(now)).map(|(node, _)| *node)
     }
 
-    /// Sends an item that is not a message to all nodes.
+    /// Sends `item` to all peers, for example to announce that a client has connected.
     pub(super) fn tell_all(&mut self, now: Instant, item: &Item) {
         let bytes = item.to_bytes();
         for peer in self.peers.values_mut() {
@@ -187,7 +212,8 @@ impl Relay {
         }
     }
 
-    /// Tells all nodes that this node has got its first subscriber of a filter, or lost its last.
+    /// Notifies the peers that a topic filter has gained its first subscriber on this node, or lost
+    /// its last subscriber.
     pub(super) fn route_changed(&mut self, now: Instant, filter: &TopicFilter, is_added: bool) {
         self.own.change(filter, is_added);
         let text = filter.to_string();
@@ -201,7 +227,7 @@ impl Relay {
         }
     }
 
-    /// Returns the nodes that may have a subscriber of a topic.
+    /// Returns the peers that might have a subscriber for a topic.
     pub(super) fn wanting(&self, now: Instant, topic: &TopicName) -> Targets {
         let seats = self.table.lookup(topic);
         let wants = |peer: &Peer| match peer.inbox.as_ref().filter(|inbox| inbox.is_whole) {
@@ -212,7 +238,9 @@ impl Relay {
         self.peers.iter().filter_map(|(node, peer)| Some((*node, wants(peer)?))).collect()
     }
 
-    /// Sends a message to some nodes. Returns the tickets for which its publisher must wait.
+    /// Queues an MQTT message for the given peers. Returns the message's sequence number in each
+    /// peer's send queue. The broker acknowledges the message to its publisher only after the peers
+    /// have confirmed receipt.
     pub(super) fn forward(&mut self, now: Instant, to: &Targets, message: Forwarded) -> Tickets {
         let (topic, mut doubts) = (message.message.topic.clone(), Vec::new());
         let is_sure = message.message.qos > 0;
@@ -238,12 +266,14 @@ impl Relay {
         tickets
     }
 
-    /// Returns the tickets of everything that was sent so far.
+    /// Returns the sequence number of the newest item queued for each peer.
     pub(super) fn tickets(&self) -> Tickets {
         self.peers.iter().map(|(node, peer)| (*node, peer.outbox.ticket)).collect()
     }
 
-    /// Whether each node has confirmed its ticket, or is masked.
+    /// Returns whether the broker can stop waiting for the acknowledgements listed in `tickets`.
+    /// The wait is over when every listed peer has either sent its acknowledgement or become
+    /// unreachable.
     pub(super) fn is_confirmed(&self, now: Instant, tickets: &Tickets) -> bool {
         tickets.iter().all(|(node, ticket)| {
             let peer = self.peers.get(node);
@@ -251,7 +281,9 @@ impl Relay {
         })
     }
 
-    /// Handles a letter. Returns the new items that concern clients, each with its age.
+    /// Handles a protocol message from another broker. Returns the received items that the caller
+    /// must process, such as MQTT messages and notices that a client has connected. Each item comes
+    /// with its age.
     ///
     /// * `own`: the subscriptions of this node's clients.
     pub(super) fn handle_letter<K: Copy + Ord, V>(
@@ -293,7 +325,10 @@ impl Relay {
         if peer.inbox.is_none() {
             peer.inbox = self.table.take_seat().map(|seat| Inbox::new(stream, seat));
         }
-        // Without a free seat, the sender asks again after the sweep.
+        // The route table can track only a limited number of peers. If the route table has no room
+        // for this peer, ignore the peer's data and do not acknowledge it. The peer keeps
+        // retransmitting unacknowledged data. This node will accept the peer's data later, when
+        // periodic cleanup has made room in the route table.
         let Some(inbox) = &mut peer.inbox else { return items };
         let known = inbox.next.checked_sub(first).and_then(|known| usize::try_from(known).ok());
         for Parcel { age_ms, bytes } in parcels.iter().skip(known.unwrap_or(usize::MAX)) {
@@ -322,13 +357,13 @@ impl Relay {
         items
     }
 
-    /// Returns when [`Self::work`] must be called next.
+    /// Returns the next deadline for calling [`Self::work`].
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let probes = self.peers.values().filter_map(|peer| peer.outbox.probe_at);
         probes.chain(self.sweep_at).chain(self.questions.poll_timeout()).min()
     }
 
-    /// Puts the waiting items into letters, and does the work that is due.
+    /// Batches the queued items for sending to the peers, and processes expired timers.
     ///
     /// * `own`: the subscriptions of this node's clients.
     pub(super) fn work<K: Copy + Ord, V>(&mut self, now: Instant, own: &TopicIndex<K, V>) {
@@ -355,7 +390,8 @@ impl Relay {
         }
     }
 
-    /// Returns the rows of the table behind the filter `after`, each with its nodes.
+    /// Returns the route table entries whose topic filters sort after the given filter. Each entry
+    /// lists the nodes that subscribe to its filter.
     pub(super) fn rows_after(&self, after: &str) -> impl Iterator<Item = (&str, Vec<NodeId>)> {
         let nodes = |seats: Seats| {
             self.inboxes()
@@ -366,19 +402,22 @@ impl Relay {
         self.table.rows_after(after).map(move |(filter, seats)| (filter, nodes(seats)))
     }
 
-    /// Returns the tally of each node whose filters are all known.
+    /// Returns the count and checksum of the topic filters received from each peer. The result
+    /// omits any peer that has not yet sent its full list of topic filters.
     pub(super) fn tallies(&self) -> impl Iterator<Item = (NodeId, Tally)> {
         self.inboxes().filter(|(_, one)| one.is_whole).map(|(node, one)| (node, one.tally))
     }
 
-    /// Returns, for each node, the tally that its copy of this node's filters must have.
+    /// Every node stores a copy of this node's topic filters. This method returns the expected
+    /// filter count and checksum for each node's copy.
     pub(super) fn due_tallies(&self) -> impl Iterator<Item = (NodeId, Tally)> {
         let shares = self.peers.iter().map(|(node, peer)| (*node, peer.share));
         let shares = shares.chain([(self.node, Share::default())]);
         shares.map(|(node, share)| (node, self.own.within(share)))
     }
 
-    /// Whether some node sends only a part of its filters to this node.
+    /// Returns whether this node holds only a shard of the route table, rather than the whole
+    /// table.
     pub(super) fn is_partial(&self) -> bool {
         self.inboxes().any(|(_, one)| one.share != Share::default())
     }
@@ -406,7 +445,8 @@ impl Inbox {
     }
 }
 
-/// Adds the next part of this node's filters to a new stream, after the last part has arrived.
+/// Queues the next chunk of this node's topic filter list for a peer, provided that the peer has
+/// acknowledged the previous chunk.
 fn copy_some<K: Copy + Ord, V>(
     now: Instant,
     peer: &mut Peer,

@@ -1,7 +1,10 @@
-//! The sending end of the stream to one other broker: keeps each item until it is confirmed.
+//! The sending end of the ordered stream from this broker to one other broker. This send queue (the
+//! outbox) keeps each message or route change until the receiving broker acknowledges it.
 //!
-//! Items are never repeated on a timer, because copies would pile up on a slow link. After a
-//! silence, the outbox sends an empty batch. The answer tells whether items were lost.
+//! A timeout never triggers a retransmission, because duplicates would pile up on a slow link. If
+//! the receiver acknowledges nothing for a while, the sender sends a probe that contains no data.
+//! The receiver responds by reporting how many items have arrived. From this count, the sender can
+//! tell whether any data was lost.
 
 use std::collections::VecDeque;
 
@@ -11,22 +14,28 @@ use sabotage::Bug;
 
 use super::wire::{Letter, Parcel};
 
-/// Maximum number of unconfirmed bytes on the link, which the replicated log uses, too.
+/// Maximum number of bytes that have been sent but not yet acknowledged. The limit exists because
+/// Raft traffic shares the same link.
 const WINDOW_BYTES: usize = 256 << 10;
-/// Memory that an entry needs beside its bytes.
+/// Memory overhead of one outbox entry, in addition to its payload.
 const ENTRY_BYTES: usize = 64;
-/// Maximum size of the waiting items that are not messages. Above it, the stream begins again.
+/// Size limit in bytes for queued control data, such as subscription changes. When this limit is
+/// exceeded, the broker discards everything in the send queue except unsent MQTT messages. The
+/// stream to the peer then restarts with the full list of topic filters.
 const NEWS_BYTES_MAX: usize = 16 << 20;
-/// Silence after which the outbox asks how far the receiver has got.
+/// How long the sender waits for an acknowledgement before it asks the receiver how much data has
+/// arrived.
 const PROBE_AFTER: Duration = Duration::from_millis(250);
 
-/// What an entry of the outbox contains.
+/// Distinguishes MQTT messages from the control data that one broker sends to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Message,
-    /// A change of routes or connections.
+    /// A notification that something has changed on this node. For example, this node has added a
+    /// topic filter, or a client has connected.
     News,
-    /// A part of the list of all filters, with which each stream begins.
+    /// One chunk of this node's full list of topic filters. A broker first sends each peer the
+    /// complete list of topic filters that its own clients subscribe to.
     Copy,
 }
 
@@ -36,33 +45,37 @@ struct Entry {
     at: Instant,
     kind: Kind,
     bytes: Bytes,
-    /// Whether the entry, and all behind it, must not be sent yet.
+    /// Whether this entry must not be sent yet. Entries are sent in order, so delaying this entry
+    /// also delays everything queued behind it.
     is_held: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     stream: u64,
-    /// Position of the first entry in the stream.
+    /// The index of the oldest queued entry, counted from the start of the stream.
     base: u64,
     entries: VecDeque<Entry>,
-    /// Number of entries that are on their way, and their size.
+    /// The number of entries that are in flight, and their total size in bytes.
     sent: (usize, usize),
-    /// Size of the waiting messages.
+    /// Total size in bytes of the queued MQTT messages.
     pub(super) message_bytes: usize,
     news_bytes: usize,
-    /// The ticket of the newest entry. Tickets keep rising when the stream begins again.
+    /// The sequence number of the entry that was most recently added to this send queue. The
+    /// sequence numbers keep increasing even when the stream to the peer is restarted.
     pub(super) ticket: u64,
-    /// The last filter that the stream has copied, with the ticket of its entry; `None` after the
-    /// stream has copied all filters.
+    /// This node's progress in sending its full list of topic filters to the peer, one chunk at a
+    /// time. The string is the last topic filter that was queued for the peer. The next chunk
+    /// starts after that filter. The integer is the sequence number of the most recent chunk in the
+    /// send queue. The field is `None` when all topic filters have been added to the send queue.
     pub(super) copied: Option<(String, u64)>,
-    /// Since when the outbox has waited for the next confirmation.
+    /// The instant at which this node started waiting for the peer's next acknowledgement.
     pub(super) silent_since: Option<Instant>,
     pub(super) probe_at: Option<Instant>,
 }
 
 impl Outbox {
-    /// * `stream`: a random number.
+    /// * `stream`: a random number that identifies the outgoing stream.
     pub(super) fn new(stream: u64) -> Self {
         Self { stream, copied: Some((String::new(), 0)), ..Self::default() }
     }
@@ -71,10 +84,12 @@ impl Outbox {
         if kind == Kind::Message { &mut self.message_bytes } else { &mut self.news_bytes }
     }
 
-    /// Adds an item, and returns its ticket.
+    /// Queues an item, and returns its sequence number (ticket).
     pub(super) fn push(&mut self, at: Instant, kind: Kind, bytes: Bytes) -> u64 {
         if kind == Kind::News && self.news_bytes > NEWS_BYTES_MAX {
-            // The entries on their way may arrive, so the new stream must not repeat them.
+            // The stream is about to restart, so drop the entries that are currently in flight. The
+            // peer might still receive the data in flight, so resending it on the new stream could
+            // cause duplicates.
             self.entries.drain(..self.sent.0);
             self.begin_again(|kind| kind == Kind::Message);
         }
@@ -90,14 +105,18 @@ impl Outbox {
         self.entries.binary_search_by_key(&ticket, |entry| entry.ticket).ok()
     }
 
-    /// Holds back an entry that was not sent yet, or releases it.
+    /// Puts an entry in the send queue on hold, or releases the entry for sending. The `ticket`
+    /// argument is the entry's sequence number. The broker might queue an MQTT message for a peer
+    /// before it knows whether that peer has a subscriber. The message stays on hold while the
+    /// broker checks for a subscriber.
     pub(super) fn set_held(&mut self, ticket: u64, is_held: bool) {
         if let Some(entry) = self.position(ticket).and_then(|at| self.entries.get_mut(at)) {
             entry.is_held = is_held;
         }
     }
 
-    /// Removes an entry that is held back.
+    /// Removes the entry with the sequence number `ticket`. Only an unsent entry can be removed.
+    /// The caller should have put the entry on hold with `set_held` to prevent it from being sent.
     pub(super) fn withdraw(&mut self, ticket: u64) {
         let position = self.position(ticket);
         let Some(entry) = position.and_then(|at| self.entries.remove(at)) else { return };
@@ -108,12 +127,14 @@ impl Outbox {
         }
     }
 
-    /// Whether the entry with this ticket no longer waits.
+    /// Returns whether the entry with the given sequence number and all earlier entries have left
+    /// the send queue.
     pub(super) fn is_done(&self, ticket: u64) -> bool {
         self.entries.front().is_none_or(|oldest| oldest.ticket > ticket)
     }
 
-    /// Begins a new stream with the entries that `keeps` selects. Returns the number of dropped
+    /// Restarts the stream to the peer under a new ID. The `keeps` predicate selects which kinds of
+    /// entry stay in the queue, and all other entries are discarded. Returns the number of dropped
     /// messages.
     pub(super) fn begin_again(&mut self, keeps: impl Fn(Kind) -> bool) -> u64 {
         let (entries, mut dropped) = (core::mem::take(&mut self.entries), 0);
@@ -135,7 +156,8 @@ impl Outbox {
             return;
         }
         if next < self.base {
-            // The receiver has forgotten the stream, usually because it has restarted.
+            // The peer has forgotten data that it already acknowledged. Usually, the peer has
+            // restarted and lost its in-memory state.
             self.begin_again(|kind| kind != Kind::Copy);
             self.copied.take_if(|_| sabotage::planted(Bug::RoutesNotCopiedAgain));
             return;
@@ -158,7 +180,9 @@ impl Outbox {
         }
     }
 
-    /// Returns the next batch, if there is something to send or to ask.
+    /// Returns the next batch of items to send. If the peer's acknowledgement is overdue, the
+    /// returned batch contains no items and serves only to probe the peer. The peer responds to the
+    /// probe by reporting how many items it has received.
     pub(super) fn poll_batch(&mut self, now: Instant) -> Option<Letter> {
         let (first, mut items) = (self.base + self.sent.0 as u64, Vec::new());
         if self.probe_at.is_some_and(|at| at <= now) {

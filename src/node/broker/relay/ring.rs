@@ -1,8 +1,11 @@
-//! Divides the filters without wildcards among the nodes (`routing.mode = ring`).
+//! Shards the MQTT route table across the nodes (`routing.mode = ring`). Only topic filters without
+//! wildcards are sharded.
 //!
-//! The hash of a filter selects one of 256 *slots*. Each slot has two *holders*, chosen by
-//! rendezvous hashing, so that a new member moves only the slots that it takes. A node sends such a
-//! filter only to its holders.
+//! Each topic filter is hashed to one of 256 buckets, called *slots*. Rendezvous hashing assigns
+//! each hash slot to two nodes, called the slot's *holders*. When a node joins the cluster, it
+//! takes over some hash slots, and all other slots stay where they are. A topic filter without
+//! wildcards is not broadcast to all nodes. The filter is sent only to the two nodes that are
+//! responsible for its hash bucket.
 
 use std::collections::BTreeMap;
 
@@ -12,28 +15,31 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use store::NodeId;
 
-/// Number of nodes that hold each slot.
+/// Each slot of the sharded route table is stored on this many nodes.
 const HOLDERS: usize = 2;
 
 fn hash(bytes: impl AsRef<[u8]>) -> u64 {
     Sha256::digest(bytes).iter().take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte))
 }
 
-/// Returns the slot of a topic, or of a filter without wildcards.
+/// Hashes a topic, or a filter without wildcards, to one of the route table's 256 slots.
 pub(super) fn slot_of(topic: &str) -> u8 {
     hash(topic).to_be_bytes()[0]
 }
 
-/// The slots that one node holds.
+/// Specifies which part of the MQTT route table a node stores. The table is divided into hash
+/// buckets (*slots*), and each node stores some of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Share {
-    /// One bit for each slot that the node does not hold. The default is therefore all slots.
+    /// One bit for each of the 256 slots in the route table. A set bit means that the node does not
+    /// store that slot. The default value, all zeros, means that the node stores the whole route
+    /// table.
     #[n(0)]
     lacks: [u64; 4],
 }
 
 impl Share {
-    /// Returns the share of each of these nodes.
+    /// Distributes the hash slots among `nodes`, and returns the slots assigned to each node.
     pub(super) fn divide(mut nodes: Vec<NodeId>) -> BTreeMap<NodeId, Self> {
         let mut shares: BTreeMap<_, _> = nodes.iter().map(|one| (*one, Self::default())).collect();
         for slot in 0..256_usize {
@@ -58,7 +64,8 @@ impl Share {
     }
 }
 
-/// The size and the checksum of a set of filters.
+/// A summary of a set of topic filters, used to compare copies: the number of filters and their
+/// checksum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tally {
     pub(crate) count: u64,
@@ -72,7 +79,9 @@ impl Tally {
     }
 }
 
-/// The tally of a node's own filters in each slot. The key `None` has the filters with wildcards.
+/// A summary of this node's topic filters, with one entry for each slot of the sharded route table.
+/// Each slot has a count and a checksum. Only filters without wildcards are hashed to a slot.
+/// Filters with wildcards are counted together under the key `None`.
 #[derive(Debug, Default)]
 pub(super) struct Tallies(BTreeMap<Option<u8>, Tally>);
 
@@ -82,7 +91,8 @@ impl Tallies {
         self.0.entry(slot).or_default().change(filter.as_str(), is_added);
     }
 
-    /// Returns the tally of the filters that a node with this share must have.
+    /// Returns the count and checksum of the topic filters that a peer should have received from
+    /// this node. The `share` argument specifies which slots of the route table the peer stores.
     pub(super) fn within(&self, share: Share) -> Tally {
         let held = self.0.iter().filter(|(slot, _)| slot.is_none_or(|slot| share.has_slot(slot)));
         held.fold(Tally::default(), |all, (_, one)| Tally {

@@ -1,11 +1,12 @@
-//! Tests a divided route table on several relays whose links lose letters.
+//! Tests the sharded MQTT route table with several brokers whose links lose messages.
 
 use proptest::prelude::*;
 
 use super::*;
 use crate::broker::message::Message;
 
-/// Some relays. The index of a relay is its raft id.
+/// A test network with one `Relay` for each simulated node. A node's index in `relays` is also its
+/// Raft ID.
 #[derive(Default)]
 struct Mesh {
     relays: Vec<Relay>,
@@ -42,7 +43,7 @@ impl Mesh {
         self.relays[node].tickets()
     }
 
-    /// Publishes on the first relay.
+    /// Publishes a one-byte message on node 0.
     fn publish(&mut self, topic: &str, payload: u8) {
         let now = Instant::from_millis(self.millis);
         let message = Message::from_server(topic, vec![payload]).unwrap();
@@ -52,7 +53,8 @@ impl Mesh {
         self.relays[0].forward(now, &to, forwarded);
     }
 
-    /// Lets 10 ms pass. Only letters for which `arrives(from, to)` is true arrive.
+    /// Advances the clock by 10 ms. A message between two nodes is delivered only if
+    /// `arrives(from, to)` returns true.
     fn carry(&mut self, arrives: impl Fn(usize, usize) -> bool) {
         self.millis += 10;
         let now = Instant::from_millis(self.millis);
@@ -72,7 +74,8 @@ impl Mesh {
         }
     }
 
-    /// Carries all letters, and checks every copy.
+    /// Delivers messages until all nodes are idle. Then checks that every node has received the
+    /// right topic filters from each peer.
     fn settle(&mut self) {
         self.carry(|_, _| true);
         while self

@@ -1,4 +1,4 @@
-//! Tests the stream between two brokers over a link that loses letters.
+//! Tests the ordered stream between two brokers over a lossy link.
 
 use proptest::prelude::*;
 
@@ -7,12 +7,13 @@ use crate::broker::message::Message;
 
 const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];
 
-/// Two relays. The first one has the subscriptions and sends the messages.
+/// Two connected `Relay` instances, which represent two brokers. In these tests, only the first
+/// broker announces topic filters and sends MQTT messages.
 struct Pair {
     relays: [Relay; 2],
     own: TopicIndex<(), ()>,
     millis: u64,
-    /// The payloads that the second relay has received.
+    /// The payloads that the second broker has received.
     got: Vec<Vec<u8>>,
 }
 
@@ -52,7 +53,9 @@ impl Pair {
         self.relays[0].forward(now, &[(NODES[1], None)].into(), forwarded)
     }
 
-    /// Lets 100 ms pass, in which the letters of one side arrive or are lost.
+    /// Advances the clock by 100 ms, and then flushes one broker's send queue. The `side` argument
+    /// (0 or 1) selects the sending broker. The `arrives` flag controls whether the data is
+    /// delivered or lost.
     fn carry(&mut self, side: usize, arrives: bool) {
         self.millis += 100;
         let (now, from, none) = (self.now(), NODES[side], TopicIndex::new());
@@ -67,7 +70,8 @@ impl Pair {
         }
     }
 
-    /// Carries all letters, and checks the copy of the routes.
+    /// Restores the link and delivers all pending traffic. Then checks that the second broker has
+    /// an exact copy of the first broker's topic filters.
     fn heal(&mut self) {
         let now = self.now();
         self.relays[0].handle_line(now, NODES[1], true);
@@ -101,7 +105,9 @@ proptest! {
         }
         pair.heal();
         if restarts {
-            // A restarted node has new clients, so it may get an unconfirmed message again.
+            // If the receiver restarts before its acknowledgement reaches the sender, the receiver
+            // might get the same message again. A restart closes all of the node's client
+            // connections, so no client receives a message twice on one connection.
             pair.got.sort();
             pair.got.dedup();
         }

@@ -1,4 +1,4 @@
-//! The messages between the brokers of two nodes.
+//! The messages that the brokers of two nodes exchange.
 
 use std::collections::BTreeMap;
 
@@ -9,49 +9,57 @@ use store::{MqttMessage, NodeId, RequestId, Stamp};
 use super::ring::Share;
 use crate::broker::survey::Query;
 
-/// Some nodes, each with the newest [`Item::Edition`] that the sender has from it.
+/// Lists the nodes that have no subscriber for a topic. The map's key is a node ID, and the value
+/// is the version of that node's topic filter list. The version lets a broker detect an outdated
+/// result (see [`Item::Edition`]).
 pub(crate) type Editions = BTreeMap<NodeId, u64>;
 
-/// A message from one broker to another. Any letter can be lost.
+/// A message from one broker to another. Delivery of these messages is not guaranteed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Letter {
-    /// Consecutive items of a stream. A batch without items asks how far the receiver has got.
+    /// The next batch of data in the ordered stream between two brokers. A batch contains
+    /// consecutive items, such as route changes and MQTT messages. An empty batch is a probe that
+    /// asks the receiver how many items it has received so far.
     #[n(0)]
     Batch {
         #[n(0)]
         stream: u64,
-        /// Position of the first item in the stream, from 0.
+        /// The zero-based stream position of this batch's first item.
         #[n(1)]
         first: u64,
         #[n(2)]
         items: Vec<Parcel>,
     },
-    /// The sender has all items of the stream before the position `next`.
+    /// Confirms the receipt of all stream items before position `next`.
     #[n(1)]
     Got {
         #[n(0)]
         stream: u64,
         #[n(1)]
         next: u64,
-        /// Whether later items were lost and must be sent again.
+        /// Whether the receiver has detected a gap in the stream. If `true`, the sender must
+        /// retransmit everything starting at position `next`.
         #[n(2)]
         gap: bool,
     },
-    /// An operator's question to all nodes.
+    /// An operator's query, which is sent to all nodes.
     #[n(2)]
     Ask(#[n(0)] u64, #[n(1)] Query),
-    /// The answer to the question with this number, as JSON.
+    /// The response to an operator's query: the request ID, and the result as JSON.
     #[n(3)]
     Report(#[n(0)] u64, #[n(1)] String),
-    /// Numbered questions to a holder: which nodes have no subscriber of this topic?
+    /// A route lookup request. The sending broker wants to know which nodes it can skip when it
+    /// forwards a message on a given topic. Each entry consists of a request ID and a topic. The
+    /// request is sent to a node that stores the relevant shard of the route table.
     #[n(4)]
     WhoLacks(#[n(0)] Vec<(u64, String)>),
-    /// The answers to [`Self::WhoLacks`].
+    /// The response to [`Self::WhoLacks`]. Each entry contains the ID of a route lookup, and the
+    /// nodes that have no subscriber for the requested topic.
     #[n(5)]
     Lacking(#[n(0)] Vec<(u64, Editions)>),
 }
 
-/// One encoded [`Item`]. The receiver skips an item of an unknown kind.
+/// One encoded [`Item`]. If the receiver does not recognise the kind of an item, it skips the item.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Parcel {
     /// How long the item has waited at the sender, in milliseconds.
@@ -62,25 +70,29 @@ pub(crate) struct Parcel {
     pub(super) bytes: Bytes,
 }
 
-/// A part of a stream. The receiver handles each item once, in the order of the stream.
+/// One item in the ordered stream from one broker to another, such as a route change or an MQTT
+/// message. The receiver handles each item exactly once, in stream order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Item {
-    /// The sender has subscribers for these filters.
+    /// Announces that clients of the sending node subscribe to these topic filters.
     #[n(0)]
     Add(#[n(0)] Vec<String>),
-    /// The sender's last subscriber of this filter has gone.
+    /// Announces that no client of the sending node subscribes to this topic filter any more.
     #[n(1)]
     Remove(#[n(0)] String),
-    /// The stream has named all filters of the sender.
+    /// Marks the end of the sending node's full list of topic filters.
     #[n(2)]
     Whole,
-    /// The highest [`Stamp::count`] that the sender knows.
+    /// The sending node's logical clock, which gives each client connection a sequence number. The
+    /// field holds the highest connection sequence number ([`Stamp::count`]) that the sending node
+    /// has seen.
     #[n(3)]
     Clock(#[n(0)] u64),
-    /// A message for clients of the receiver.
+    /// An MQTT message that the receiving node should deliver to its own clients.
     #[n(4)]
     Publish(#[n(0)] Box<Forwarded>),
-    /// A client with this session name has connected to the sender.
+    /// Announces that an MQTT client has connected to the sending node. `name` identifies the
+    /// client's session.
     #[n(5)]
     Connected {
         #[n(0)]
@@ -91,34 +103,45 @@ pub(crate) enum Item {
         #[n(2)]
         persistent: bool,
     },
-    /// The log contains a new subscription at this index or before.
+    /// Announces that the cluster has committed a new MQTT subscription. The subscription is in
+    /// effect on any node that has applied the Raft log up to this index.
     #[n(6)]
     Subscribed(#[n(0)] u64),
-    /// The earlier filters of the stream are void. A new list follows, limited to these slots.
+    /// Resets the receiver's copy of the sender's topic filters to an empty list. A new list of
+    /// topic filters follows. The new list contains only the topic filters in the given shard of
+    /// the route table.
     #[n(7)]
     Begin(#[n(0)] Share),
-    /// A number that rises with each new filter of the sender, in whichever slot.
+    /// The version of the sending node's filter list. The sending node increments the version for
+    /// every topic filter that it adds, even if it does not send that filter to this peer.
     #[n(8)]
     Edition(#[n(0)] u64),
 }
 
-/// A published message on its way to another node.
+/// A published MQTT message that is being forwarded to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Forwarded {
-    /// The message, without its expiry time, because the clocks of two nodes differ.
+    /// The MQTT message, with its absolute expiry time removed. An absolute time would be
+    /// unreliable, because the nodes' clocks differ.
     #[n(0)]
     pub(crate) message: MqttMessage,
     /// Milliseconds until the message expires.
     #[n(1)]
     pub(crate) lasts_ms: Option<u64>,
-    /// The receiver must first apply the log up to this index, which contains an earlier retained
-    /// message of the topic, or an earlier will.
+    /// The receiving node must apply the Raft log up to this index before it delivers the message.
+    /// Retained messages and Last Will messages travel through the Raft log, which can be slower
+    /// than direct forwarding. Waiting for this log index prevents the forwarded message from
+    /// overtaking a Last Will or a retained message on the same topic.
     #[n(2)]
     pub(crate) after: u64,
-    /// Session name and shared subscription of the only recipient; `None` for all subscribers.
+    /// The recipient, if the message is for a single client in a shared subscription. The tuple
+    /// holds the client's session name and the subscription. `None` means that the message is for
+    /// all subscribers.
     #[n(3)]
     pub(crate) member: Option<(String, String)>,
-    /// The receiver must first deliver this retained message, which the log has not decided yet.
+    /// If an earlier retained message on this topic is not committed yet, this field holds the ID
+    /// of its Raft proposal. The receiving node delivers the earlier retained message first, so
+    /// that subscribers get the topic's messages in order.
     #[n(4)]
     pub(crate) behind: Option<RequestId>,
 }

@@ -1,4 +1,4 @@
-//! Tests how a node that drains disconnects its MQTT clients.
+//! Tests how a node disconnects its MQTT clients during a graceful shutdown.
 
 use mqtt::Will;
 

@@ -1,5 +1,6 @@
-//! Tests that connected clients get the events that the node has missed because of a snapshot. The
-//! clients must get the missed events in order, once, and before newer events.
+//! A node that catches up from a Raft snapshot skips some events, so its MQTT clients miss them.
+//! These tests check that the broker delivers the missed events afterwards. The clients must
+//! receive the missed events in order, exactly once, and before any newer events.
 
 use bytes::Bytes;
 use lorawan::{CodeRate, DevAddr, DevEui, Modulation};
@@ -145,7 +146,8 @@ fn decide(state: &mut State, index: u64, command: Command) -> Vec<EventRow> {
 }
 
 impl Bench {
-    /// Lets the log accept an uplink of the only device in the test.
+    /// Commits an uplink from the test's only device, and passes the resulting events to the
+    /// broker.
     fn frame(&mut self, f_cnt: u32) {
         self.index += 1;
         let rows = decide(&mut self.state, self.index, uplink(f_cnt));
@@ -153,11 +155,13 @@ impl Bench {
         self.with(|broker, view| broker.handle_rows(view, &rows));
     }
 
-    /// Simulates uplinks that the log accepts while this node is disconnected. After these uplinks,
-    /// the node gets the new state from a snapshot.
+    /// Simulates uplinks that the cluster commits while this node is disconnected. The node then
+    /// catches up by installing a Raft snapshot.
     ///
-    /// * Returns the event rows of the uplinks. This node's disk lacks the returned rows.
-    /// * `earlier`: rows that a previous call returned and that are still missing.
+    /// * Returns the event log rows for these uplinks. The returned rows are not on the node's
+    ///   simulated disk yet. To simulate the arrival of the rows from another node, a test passes
+    ///   them to the `fetched` method.
+    /// * `earlier`: event log rows that are still missing after a previous call to this method.
     fn jump(&mut self, f_cnts: std::ops::Range<u32>, earlier: &[EventRow]) -> Vec<EventRow> {
         let before = self.state.next_event();
         let mut rows = Vec::new();
@@ -174,8 +178,8 @@ impl Bench {
         rows
     }
 
-    /// Adds rows that the host has fetched from another node. `rest` is the range of rows that are
-    /// still missing.
+    /// Writes missing events to the simulated disk, as if they had been fetched from another node.
+    /// `rest` is the range of events that are still missing.
     fn fetched(&mut self, rows: &[EventRow], rest: Option<(u64, u64)>) {
         self.rows.extend(rows.iter().cloned());
         self.rows.sort_by_key(|row| row.sequence);
@@ -212,7 +216,8 @@ fn what_was_missed_comes_before_what_is_new_and_once() {
     let missed = bench.jump(1..300, &[]);
     bench.frame(300);
     assert_eq!(bench.counters(1), [0; 0], "nothing new before what is older");
-    // The client on stream 2 connects after the missed events, so it gets only new events.
+    // Client 2 connects after the node has installed the snapshot, so it receives only newer
+    // events.
     bench.connect(2, config(Version::V5, "late"));
     bench.subscribe(2, "application/#");
     bench.frame(301);

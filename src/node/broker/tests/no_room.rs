@@ -1,13 +1,15 @@
-//! Tests what happens to messages of MQTT 3.1.1 clients when the log has no room for them. The
-//! broker is allowed to drop a message only after the client has sent it twice. One message must
-//! not cause repeated disconnections.
+//! Tests how the broker handles a message from an MQTT 3.1.1 client when the cluster has no room to
+//! store the message. MQTT 3.1.1 has no negative acknowledgement, so the broker disconnects the
+//! client to make it retry. The broker is allowed to drop the message only if the client has resent
+//! it and there is still no room. A message that can never be stored must not trap its publisher in
+//! a loop of disconnects and retries.
 
 use store::limits::RETAINED_MAX;
 
 use super::*;
 
-/// Returns a broker whose log has no room for retained messages on further topics. The client on
-/// stream 1 is a publisher with MQTT 3.1.1 and a persistent session.
+/// Returns a fixture in which the cluster already stores the maximum number of retained messages.
+/// Client 1 is an MQTT 3.1.1 publisher with a persistent session.
 fn full() -> Bench {
     let mut bench = Bench::serving();
     let message = |number: usize| store::MqttMessage {
@@ -34,7 +36,7 @@ fn full() -> Bench {
     bench
 }
 
-/// Deletes a retained message, so that the log has room for a message on one more topic.
+/// Deletes one retained message, so that the cluster has room to store another.
 fn make_room(bench: &mut Bench) {
     bench.connect(90, config(Version::V5, "cleaner"));
     bench.say(90, "full/0", "", Qos::AtMostOnce, true);

@@ -1,5 +1,6 @@
-//! Tests that retained messages are delivered in the order of the log. In a wrong order, a
-//! subscriber could get an old value last.
+//! Tests that retained messages are delivered in the order in which they were committed. If two
+//! updates to a topic arrived in the wrong order, a subscriber would mistake the older update for
+//! the current value.
 
 use mqtt::Will;
 

@@ -1,5 +1,5 @@
-//! Tests the limits of persistent sessions. Also tests that a persistent session keeps subscription
-//! identifiers and retain flags.
+//! Tests the limits of persistent sessions. Also tests that a persistent session preserves
+//! subscription identifiers and retain flags.
 
 use bytes::BytesMut;
 use mqtt::{Disconnect, encode};
@@ -34,8 +34,8 @@ fn one_subscription_too_many_is_refused_alone() {
         let mut expected = vec![ReasonCode::GrantedQos1; SUBSCRIPTIONS_MAX];
         expected.push(refusal);
         assert_eq!(answers(&mut bench, 1), expected);
-        // The client can still change an existing subscription. If the client ends a subscription,
-        // it can add a new one.
+        // A client that has reached its subscription limit can still replace an existing
+        // subscription. Unsubscribing from one filter makes room for a new subscription.
         bench.subscribe(1, "plant/0");
         bench.act(1, |peer, now| {
             peer.unsubscribe(now, &["plant/1"]).unwrap();

@@ -1,5 +1,6 @@
-//! Tests that the broker checks a will like every other message of a client. The broker checks the
-//! will at the CONNECT, and again when it publishes the will.
+//! Tests that a will is subject to the same permission checks as any other message from the client.
+//! The broker checks the client's permission twice: when the client connects, and just before
+//! publishing the Last Will.
 
 use mqtt::Will;
 use store::model::Application;
@@ -8,7 +9,7 @@ use super::*;
 
 const APPLICATION: Id = Id([4; 16]);
 
-/// Returns the configuration of a client whose will has the payload `lost`.
+/// Adds a Last Will with the payload `"lost"` to a client configuration.
 fn with_will(mut config: ClientConfig, topic: &str, delay_secs: u32) -> ClientConfig {
     config.connect.will = Some(Will {
         topic: TopicName::parse(topic).unwrap(),

@@ -1,5 +1,5 @@
-//! Reads tables that spreadsheets and scripts write: CSV as in RFC 4180, with any of the usual
-//! separators.
+//! A CSV parser for files from spreadsheets and scripts. It follows RFC 4180, but accepts any of
+//! the common separators.
 //!
 //! The import treats every value as text and evaluates no formulas.
 
@@ -9,7 +9,7 @@ use super::file::FileError;
 const ROW_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of values in one row of a table.
 const VALUES_MAX: usize = 1_000;
-/// The separators that a table can use, with the most common one first.
+/// The column separators that the import recognises in CSV files, most common first.
 pub(super) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// One row of a table.
@@ -40,9 +40,10 @@ impl<'a> Records<'a> {
         Self { rest: text, separator, line: 1 }
     }
 
-    /// Reads the next row of the table. A row ends with LF, CR LF or CR, but not inside quotes.
+    /// Reads the next row of the table. A line break (LF, CR LF or CR) ends the row, unless the
+    /// line break is inside a quoted value.
     ///
-    /// * Errors: a quote that is never closed, or a row that is too long to describe a device.
+    /// * Errors: a quote is never closed, or the row is longer than `ROW_BYTES_MAX` bytes.
     pub(super) fn next(&mut self) -> Result<Option<Record>, FileError> {
         if self.rest.is_empty() {
             return Ok(None);

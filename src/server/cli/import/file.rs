@@ -1,8 +1,9 @@
-//! Reads a file of devices. Each row of the file becomes either a device or an error that says why
-//! the row cannot be imported.
+//! Parses a file that lists devices to import. Each row of the file becomes either a device or an
+//! error that says why the row cannot be imported.
 //!
-//! This module needs only the bytes of the file, no server and no disk. The module does not guess
-//! the meaning of columns and fields with unknown names, but lists these names for the user.
+//! The parser works only on the file's bytes, and accesses neither the server nor the disk. The
+//! parser reports the names of unknown columns and fields to the user, instead of guessing what
+//! they mean.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +19,10 @@ use super::{csv, json};
 pub const FILE_BYTES_MAX: usize = 256 << 20;
 /// Maximum number of devices in one file.
 pub const ROWS_MAX: usize = 1_000_000;
-/// Number of rows in which the import looks for the names of the columns. The header need not be
-/// the first row, because a sheet can begin with a title.
+/// The header must be within this many rows of the top of the file. The header need not be the
+/// first row, because a sheet can begin with a title.
 const TITLE_ROWS_MAX: usize = 20;
-/// Maximum number of unknown names of columns and fields that the import lists for the user.
+/// Maximum number of unknown column or field names that the import reports to the user.
 const LEFT_OUT_MAX: usize = 100;
 
 /// The reason why a whole file cannot be read.
@@ -65,9 +66,10 @@ pub enum FileError {
 /// One row of an import file.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// Number of the line in the file on which the row begins, counted from 1.
+    /// The line number at which the row begins in the file, starting at 1.
     pub line: usize,
-    /// The device, or a text that says why the row cannot be imported and what to do.
+    /// The parsed device, or an error message that explains why the row cannot be imported and how
+    /// to fix it.
     pub device: Result<DeviceToImport, String>,
 }
 
@@ -80,16 +82,18 @@ pub struct Reading {
     pub left_out: BTreeSet<String>,
     /// Remarks for the user about the whole file.
     pub notes: Vec<String>,
-    /// Whether to reverse EUIs that are written backwards.
+    /// Whether to correct EUIs that appear to have their bytes in reverse order.
     pub(super) reverse_euis: bool,
 }
 
 impl Reading {
     /// Reads the bytes of an import file.
     ///
-    /// * `reverse_euis`: whether to reverse EUIs that are written backwards. The first three bytes,
-    ///   which identify the maker, show whether an EUI is written backwards.
-    /// * Errors: [`FileError`]. An error in a single row is stored in that row.
+    /// * `reverse_euis`: whether to correct the byte order of any EUI that appears to be backwards.
+    ///   An EUI is considered backwards if it does not start with a known manufacturer prefix, but
+    ///   the reversed EUI does.
+    /// * Errors: [`FileError`]. An invalid row does not fail the whole file; the row's `device`
+    ///   field then holds an `Err`.
     pub fn of(bytes: &[u8], reverse_euis: bool) -> Result<Self, FileError> {
         let mut reading = Self { reverse_euis, ..Self::default() };
         let text = text_of(bytes)?;
@@ -155,7 +159,7 @@ impl Reading {
         record.finish()
     }
 
-    /// Finds the row with the names of the columns, and the separator that the table uses.
+    /// Finds the header row, and detects which separator the table uses.
     fn columns<'a>(&mut self, text: &'a str) -> Result<(Records<'a>, Columns), FileError> {
         let mut failed = None;
         for separator in SEPARATORS {
@@ -171,8 +175,8 @@ impl Reading {
                 };
                 let column = |name: &String| {
                     let name = name.trim();
-                    // If a column name contains one of the separators, the row was split at the
-                    // wrong separator.
+                    // This loop tries each possible separator. If a column name still contains a
+                    // separator, the line was split on the wrong character, so ignore that column.
                     let field = field_of(&[name]).filter(|_| !name.contains(SEPARATORS));
                     (name.to_owned(), field)
                 };
@@ -192,8 +196,9 @@ impl Reading {
         for (name, field) in columns {
             match field {
                 None if !name.is_empty() => self.left_out(name),
-                // Identifiers and descriptions can occur in several columns, and the import uses
-                // the last column.
+                // Two columns must not map to the same device field. The ID field and the
+                // description field are exempt from this rule. If several columns hold an ID or a
+                // description, the last non-empty value wins.
                 None | Some(Field::Id | Field::Description | Field::Nothing) => {}
                 Some(field) => {
                     if let Some(first) = seen.insert(field, name) {
@@ -210,8 +215,9 @@ impl Reading {
         Ok(())
     }
 
-    /// Finds devices that appear in several rows. If the rows of a device are identical, one of
-    /// them remains. Rows for the same device with different values are an error.
+    /// Finds devices that appear in several rows. If a device appears in several identical rows,
+    /// only the first row is kept. If a later row describes the same device differently, that row
+    /// is marked as an error.
     fn find_twins(&mut self) {
         let mut seen: BTreeMap<String, usize> = BTreeMap::new();
         let mut dropped = BTreeSet::new();
@@ -241,5 +247,6 @@ impl Reading {
     }
 }
 
-/// For each column of a table: its name and the device field in it.
+/// The columns of a table. Each entry holds the column's name and the device field that the column
+/// maps to, if any.
 type Columns = Vec<(String, Option<Field>)>;

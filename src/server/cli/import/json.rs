@@ -1,5 +1,5 @@
-//! Reads devices from JSON: one object, an array of objects, a list as an API returns it, or
-//! several objects one after the other.
+//! Parses devices from JSON. The input can be a single object, an array of objects, a list response
+//! from an API, or several concatenated objects.
 
 use node::api::wire::DeviceToImport;
 use node::{strict_json, tolerant_json};
@@ -11,13 +11,13 @@ use super::record::Record;
 use super::values::{digits_of, eui};
 use crate::http::camel_object;
 
-/// Longest JSON object for one device or one list, in bytes.
+/// Maximum size of the JSON object for one device or one device list, in bytes.
 const OBJECT_BYTES_MAX: usize = 1 << 20;
-/// Deepest nesting of a JSON object.
+/// Maximum nesting depth of a JSON object.
 const DEPTH_MAX: usize = 32;
-/// Names of the fields in which APIs return lists of devices.
+/// The JSON field names that can hold the array of devices in a network server's API response.
 const LISTS: [&str; 5] = ["devices", "result", "end_devices", "endDevices", "data"];
-/// Device fields that only the server sets, so an import ignores them.
+/// The import ignores these fields, because they are read-only and the server sets them itself.
 const TOLD: [&str; 5] = ["createdAt", "updatedAt", "lastSeenAt", "deviceStatus", "classEnabled"];
 /// Names of the fields inside the object `device`.
 const REGISTRATION: [&str; 10] = [
@@ -33,7 +33,7 @@ const REGISTRATION: [&str; 10] = [
     "joinEui",
 ];
 
-/// Reads every JSON object of `text`, and adds its devices to `reading`.
+/// Parses every JSON object in the text, and appends each device to the import's list of rows.
 pub(super) fn read(text: &str, reading: &mut Reading) -> Result<(), FileError> {
     let mut objects = Objects::new(text);
     while let Some((line, object)) = objects.next()? {
@@ -50,12 +50,13 @@ pub(super) fn read(text: &str, reading: &mut Reading) -> Result<(), FileError> {
     Ok(())
 }
 
-/// Finds the list inside an object that an API has returned. Returns the list, and the number of
-/// lines before it.
+/// Looks for an array of devices in the given field of an API response object. Returns the number
+/// of lines before the array, and the remaining text starting at the array's `[`.
 fn list_in<'a>(object: &'a str, name: &str) -> Option<(usize, &'a str)> {
     let quoted = format!("\"{name}\"");
-    // Accept the name only before the first inner object, because a device can contain another list
-    // of the same name.
+    // The key must belong to the top-level object. Accept the field name only if no nested object
+    // or array comes before it in the text. A key that appears after a nested `{` or `[` might
+    // belong to an inner object.
     let at = object.find(&quoted).filter(|at| !object[1..*at].contains(['{', '[']))?;
     let rest = object[at + quoted.len()..].trim_start().strip_prefix(':')?.trim_start();
     let begin = object.len() - rest.len();
@@ -81,8 +82,9 @@ fn one(line: usize, object: &str, reading: &mut Reading) -> Result<(), FileError
     reading.add(line, device)
 }
 
-/// Reads a device in the form of this server's API, with field names in camel case or snake case.
-/// An unknown field outside `device` is an error, because it might be a misspelt counter.
+/// Parses a device in the format of Tern's own API. Field names can be in camel case or snake case.
+/// An unknown field outside the `device` object is an error. If a misspelt field were ignored, the
+/// import could silently lose a value such as a frame counter.
 fn own(fields: Map<String, Value>, reading: &mut Reading) -> Result<DeviceToImport, String> {
     let mut fields = camel_object(fields).map_err(|error| error.to_string())?;
     for name in TOLD {
@@ -109,7 +111,7 @@ fn own(fields: Map<String, Value>, reading: &mut Reading) -> Result<DeviceToImpo
     Ok(one)
 }
 
-/// Reads a device in the form in which another server or a script writes it.
+/// Parses a device in a format that another network server or a script has exported.
 fn foreign(fields: &Map<String, Value>, reading: &mut Reading) -> Result<DeviceToImport, String> {
     let mut leaves = Vec::new();
     for (name, value) in fields {
@@ -125,8 +127,8 @@ fn foreign(fields: &Map<String, Value>, reading: &mut Reading) -> Result<DeviceT
     record.finish()
 }
 
-/// Collects all plain values of an object. Returns each value together with the names of the fields
-/// that lead to it.
+/// Recursively collects the leaf values of a JSON object, meaning every value that is neither an
+/// object nor null. Each leaf value is stored together with its path of field names.
 fn collect<'a>(
     path: &mut Vec<&'a str>,
     value: &'a Value,
@@ -148,14 +150,14 @@ fn collect<'a>(
     leaves.push((path.clone(), text));
 }
 
-/// Finds the outermost objects of a text, each with the number of its line. Skips brackets and
-/// commas between the objects.
+/// Iterates over the top-level JSON objects in a text, yielding each object with its line number.
+/// Skips brackets and commas between the objects.
 struct Objects<'a> {
     text: &'a str,
     at: usize,
     line: usize,
-    /// Whether the text begins with a list that was found inside an object. The reader stops at the
-    /// end of such a list.
+    /// Whether this parser is iterating over the device array inside an API response, rather than
+    /// over a whole file. Iteration over a nested array stops at its closing bracket.
     is_inner: bool,
     ended: bool,
 }
@@ -172,8 +174,8 @@ impl<'a> Objects<'a> {
                 b'{' => return self.object().map(Some),
                 b'\n' => self.line += 1,
                 b'[' | b',' => {}
-                // Another list can follow the closing bracket, because the text can contain several
-                // API answers.
+                // A top-level array can be followed by another one, because a file can contain
+                // several concatenated API responses.
                 b']' => self.ended = self.is_inner,
                 byte if byte.is_ascii_whitespace() => {}
                 _ => return Err(FileError::NotJson { line: self.line }),

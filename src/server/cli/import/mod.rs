@@ -1,8 +1,9 @@
-//! Runs the command `tern device import`. The command reads a file, and asks the server what it
-//! would do with each device. The command shows the answer before it writes the devices.
+//! Runs the command `tern device import`. The command reads a file of devices, and first sends the
+//! devices to the server as a dry run. The real import begins only after the server has validated
+//! every device.
 //!
-//! The command sends the devices in several requests. Each request becomes one command in the
-//! server's log. Each command is small enough not to delay frames.
+//! The devices are sent in batches, one batch per request. Each batch becomes one command in the
+//! Raft log. The batches are small enough that an import does not delay LoRaWAN traffic.
 
 mod csv;
 pub mod file;
@@ -31,31 +32,33 @@ use report::{Progress, Report};
 /// Maximum number of devices in one request. A request of this size keeps the server busy for a few
 /// milliseconds.
 const PIECE_DEVICES: usize = 128;
-/// Maximum number of bytes in one request, below the server's own limit.
+/// Maximum size of one import request, in bytes. This value is lower than the server's request size
+/// limit.
 const PIECE_BYTES: usize = 768 << 10;
 /// URL path of the request that imports many devices.
 const PATH: &str = "/api/v1/devices/import-many";
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct ImportArgs {
-    /// CSV or JSON file; - reads standard input.
+    /// The CSV or JSON file to import. Use `-` to read from standard input.
     file: PathBuf,
-    /// Application of new devices for which the file names none.
+    /// The application to use for new devices if the file does not specify one.
     #[arg(long)]
     application: Option<String>,
-    /// Device profile of new devices for which the file names none.
+    /// The device profile to use for new devices if the file does not specify one.
     #[arg(long)]
     profile: Option<String>,
-    /// Show what would be done, and write nothing.
+    /// Show what the import would do, without changing anything.
     #[arg(long)]
     dry_run: bool,
     /// Do not change existing devices.
     #[arg(long)]
     new_only: bool,
-    /// Import the valid rows even if others are refused.
+    /// Import the valid rows even if other rows are rejected.
     #[arg(long)]
     keep_going: bool,
-    /// Reverse EUIs that are written backwards, as in C sources.
+    /// Correct the byte order of EUIs that are written backwards, as they often are in C source
+    /// code.
     #[arg(long)]
     reverse_euis: bool,
 }
@@ -102,7 +105,7 @@ pub(super) fn run(args: &ImportArgs, client: &Client, out: &Out) -> Result<(), C
 
 /// Writes new and changed devices to the server, in several requests.
 ///
-/// * Errors: the text says how many devices are written, and what to do next.
+/// * Errors: a message that says how many devices were already imported, and what to do next.
 fn write(
     client: &Client,
     body: &mut DevicesImport,
@@ -129,7 +132,8 @@ fn write(
     Ok(())
 }
 
-/// Sends the rows whose indexes are in `piece` to the server.
+/// Sends one batch of devices to the server. The batch is given as a list of indices into the
+/// import file's rows.
 fn ask(
     client: &Client,
     body: &mut DevicesImport,
@@ -147,7 +151,7 @@ fn ask(
     serde_json::from_value(answer).map_err(|error| CliError::Usage(error.to_string()))
 }
 
-/// Splits the rows with valid devices into groups that fit into one request each.
+/// Splits the valid rows into batches, each of which fits in one request.
 fn pieces(rows: &[Row]) -> Vec<Vec<usize>> {
     pieces_of(rows, (0..rows.len()).filter(|at| rows[*at].device.is_ok()))
 }
@@ -169,7 +173,7 @@ fn pieces_of(rows: &[Row], wanted: impl Iterator<Item = usize>) -> Vec<Vec<usize
     pieces
 }
 
-/// Estimates an upper limit for the size of a device in a request, in bytes.
+/// Estimates the maximum number of bytes that one device's JSON adds to a request.
 fn size_of_device(device: &DeviceToImport) -> usize {
     let texts = [&device.device.name, &device.device.description].into_iter().flatten();
     let tags = device.device.tags.iter().chain(&device.device.variables);
@@ -179,8 +183,10 @@ fn size_of_device(device: &DeviceToImport) -> usize {
     1_500 + 6 * (texts + tags) + 700 * device.queue.len()
 }
 
-/// Returns the user's choice, or the identifier of the only entry in `list`. If the list has
-/// several entries, the result is empty, because each row can name its own entry.
+/// Returns the application or device profile that the user specified. If the user did not specify
+/// an application and the server has only one, returns that application's ID. Device profiles get
+/// the same default. Otherwise the function returns an empty string. This is not an error, because
+/// the import file can name an application and a profile for each device.
 fn the_only(client: &Client, list: &str, given: Option<&String>) -> Result<String, CliError> {
     if let Some(given) = given {
         return Ok(given.clone());
@@ -209,7 +215,7 @@ fn bytes_of(path: &Path) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// Returns whether the import must write a device, according to the server's answer.
+/// Returns whether the import will create or change the device, according to the dry run.
 const fn is_written(action: ImportAction) -> bool {
     matches!(action, ImportAction::Created | ImportAction::Changed)
 }

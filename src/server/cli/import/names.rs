@@ -1,25 +1,30 @@
 //! Lists the names that other programs use for the columns and fields of a device file.
 //!
-//! The comparison of names ignores case, blanks, dashes and underscores. Sources:
-//! * repository TheThingsNetwork/lorawan-stack, `pkg/devicetemplates/ttscsv.go` and its test data;
-//!   the JSON of `ttn-lw-cli end-devices` is the message `EndDevice` of the same repository;
-//! * repository TheThingsNetwork/lorawan-stack-migrate, `pkg/source/ttnv2/source.go`, for what the
-//!   counters of `ttnctl devices` mean;
-//! * repository chirpstack/chirpstack, `api/proto/api/device.proto`, and the import scripts that
-//!   people write for it, whose columns are `name,deveui,devprofile,appkey,tag.floor` or
-//!   `DEVICE_ID,DEV_EUI,APP_KEY,JOIN_EUI`;
-//! * repository helium/console, `lib/console_web/controllers/device_controller.ex`;
-//! * repository CGI-FR/IoT-Hub-Portal, issue 2516, for columns like `PROPERTY:AppKey`;
-//! * key sheets of makers, whose columns are `SN`, `DevEUI`, `AppEUI`, `AppKey`.
+//! Names are compared without regard to case, spaces, dashes and underscores. Sources:
+//! * The CSV column names of The Things Stack come from `pkg/devicetemplates/ttscsv.go` and its
+//!   test data, in the TheThingsNetwork/lorawan-stack repository. The JSON output of
+//!   `ttn-lw-cli end-devices` follows the `EndDevice` message in the lorawan-stack repository.
+//! * `ttnctl devices` prints frame counters. The import interprets these frame counters in the same
+//!   way as the TheThingsNetwork/lorawan-stack-migrate repository does
+//!   (`pkg/source/ttnv2/source.go`).
+//! * ChirpStack's field names come from `api/proto/api/device.proto` in the chirpstack/chirpstack
+//!   repository. Third-party import scripts for ChirpStack use the columns
+//!   `name,deveui,devprofile,appkey,tag.floor` or `DEVICE_ID,DEV_EUI,APP_KEY,JOIN_EUI`.
+//! * Helium's field names come from `lib/console_web/controllers/device_controller.ex` in the
+//!   helium/console repository.
+//! * Column names such as `PROPERTY:AppKey` come from issue 2516 in the CGI-FR/IoT-Hub-Portal
+//!   repository.
+//! * Device manufacturers supply keys in spreadsheets with the columns `SN`, `DevEUI`, `AppEUI` and
+//!   `AppKey`.
 
-/// The meaning of a value in an import file.
+/// The meaning of a CSV column or JSON field in an import file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Field {
     DevEui,
     JoinEui,
     Name,
-    /// A device identifier for programs. The import uses the identifier as the device's name if the
-    /// file has none.
+    /// A machine-readable device identifier, such as a serial number. A device that has no name in
+    /// the import file is named after its identifier.
     Id,
     Description,
     Application,
@@ -28,7 +33,7 @@ pub(super) enum Field {
     SkipFcntCheck,
     AppKey,
     NwkKey,
-    /// LoRaWAN version, which decides the meaning of the two root keys.
+    /// The LoRaWAN version, which determines how the AppKey and NwkKey values are interpreted.
     MacVersion,
     DevAddr,
     AppSKey,
@@ -37,14 +42,14 @@ pub(super) enum Field {
     NwkSEncKey,
     /// The next uplink counter value that the server expects.
     FCntUp,
-    /// The last uplink counter value that the other server accepted.
+    /// The last uplink frame counter that the previous network server accepted.
     LastFCntUp,
     /// The first unused downlink counter value.
     FCntDown,
-    /// The last downlink counter value that the other server used.
+    /// The last downlink frame counter that the previous network server used.
     LastFCntDown,
-    /// The next counter value for downlinks with application data (AFCntDown). LoRaWAN 1.1 has a
-    /// separate counter for these downlinks.
+    /// The next AFCntDown, which is the separate frame counter that LoRaWAN 1.1 uses for downlinks
+    /// with application data.
     AFCntDown,
     LastAFCntDown,
     Rx1Delay,
@@ -53,12 +58,14 @@ pub(super) enum Field {
     Rx2Frequency,
     Tag(String),
     Variable(String),
-    /// The import knows this value but does not need it. The import ignores the value without a
-    /// warning to the user.
+    /// A field that the importer recognises but does not need, such as `createdAt`. The import
+    /// ignores the value without a warning to the user.
     Nothing,
 }
 
-/// Names of JSON objects that only group fields and do not change their meaning.
+/// Other servers export a device's fields nested inside wrapper objects. This array lists the names
+/// of the wrapper objects. If a field's path begins with one of these names, the importer ignores
+/// that prefix. For example, `root_keys.app_key` is read as `app_key`.
 const WRAPPERS: [&str; 11] = [
     "enddevice",
     "device",
@@ -78,11 +85,12 @@ pub(super) fn fold(name: &str) -> String {
     name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
-/// Finds the meaning of a column, or of a field in a JSON object.
+/// Returns the device property that a CSV column or JSON field holds.
 ///
-/// * `path`: the names from the outermost object down to the value, or the single name of a column.
+/// * `path`: the nested keys that lead to a JSON value, such as `["ids", "dev_eui"]`. For a CSV
+///   column, pass a one-element slice that holds the column name.
 pub(super) fn field_of(path: &[&str]) -> Option<Field> {
-    // One name can contain a whole path, like `tag.floor` and `PROPERTY:AppKey`.
+    // A single column name can encode a nested path, as in `tag.floor` or `PROPERTY:AppKey`.
     if let [only] = path
         && let Some((head, rest)) = only.split_once(['.', ':'])
         && let Some(field) = field_of(&[head, rest])
@@ -94,7 +102,7 @@ pub(super) fn field_of(path: &[&str]) -> Option<Field> {
     if let ["lorawandevice", "fcntup"] = folded[..] {
         return Some(Field::LastFCntUp);
     }
-    // Ignore the DevAddr in `ids`, because the session in the same file also contains it.
+    // Ignore the `ids.dev_addr` field, because the exported session contains the same DevAddr.
     if let ["ids", "devaddr"] = folded[..] {
         return Some(Field::Nothing);
     }

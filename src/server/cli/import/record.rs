@@ -1,4 +1,4 @@
-//! Makes a device from named values, which can come from any kind of file.
+//! Builds a device from name-value pairs, regardless of the import file's format.
 
 use node::api::wire::{DeviceKeys, DeviceToImport, ImportedSession};
 
@@ -18,10 +18,10 @@ pub(super) struct Record {
 }
 
 impl Record {
-    /// Sets the device field that corresponds to one value of the file.
+    /// Parses one CSV cell or JSON value, and stores it in the given field of the device.
     ///
-    /// * `name`: the name of the value in the file, for messages.
-    /// * Errors: the text says why the value cannot be used, and what to do.
+    /// * `name`: the column or field name as written in the file, for use in error messages.
+    /// * Errors: a message that explains why the value is invalid and how to fix it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is about the activation")]
     pub(super) fn set(
         &mut self,
@@ -82,8 +82,11 @@ impl Record {
             Field::SNwkSIntKey => session.s_nwk_s_int_key = key("SNwkSIntKey")?,
             Field::NwkSEncKey => session.nwk_s_enc_key = key("NwkSEncKey")?,
             Field::FCntUp => session.f_cnt_up = number(name, text)?,
-            // Servers that export the last uplink counter write 0 if there was no uplink yet. A 0
-            // therefore means that the next uplink counter value is also 0.
+            // Some servers export the frame counter of the device's most recent uplink. An exported
+            // counter of 0 is ambiguous: the device has sent either one uplink or none. Assume that
+            // the device has sent nothing, and expect its next uplink to have frame counter 0. If
+            // the server expected frame counter 1, it would reject a new device's first uplink,
+            // which has counter 0.
             Field::LastFCntUp => {
                 let last = number(name, text)?;
                 session.f_cnt_up = if last == 0 { 0 } else { last.saturating_add(1) };
@@ -101,7 +104,7 @@ impl Record {
         Ok(())
     }
 
-    /// Makes the device from the collected values.
+    /// Validates the record and converts it into a device that can be imported.
     pub(super) fn finish(mut self) -> Result<DeviceToImport, String> {
         if self.device.device.dev_eui.is_empty() {
             return Err("no DevEUI is given".into());
@@ -118,8 +121,9 @@ impl Record {
         match (self.has_address, has_key) {
             (true, true) => self.device.session = Some(self.session),
             (false, false) if session.app_s_key.is_empty() => {}
-            // Some lists contain the last DevAddr of OTAA devices, so a DevAddr without session
-            // keys is no error here.
+            // Some exports list an OTAA device with its last DevAddr but no session keys. A DevAddr
+            // is useless without session keys, so import the device without a session. The device
+            // has root keys, so it can join again.
             (true, false) if self.device.device_keys.is_some() => {}
             (true, false) => return Err("a DevAddr without a NwkSKey is no activation".into()),
             (false, _) => return Err("session keys without a DevAddr are no activation".into()),
@@ -127,8 +131,8 @@ impl Record {
         Ok(self.device)
     }
 
-    /// Returns the root keys with the field names of the API, where the AppKey of LoRaWAN 1.0 is
-    /// called `nwkKey`.
+    /// Converts the imported root keys to the API's `DeviceKeys` type. The API follows LoRaWAN 1.1
+    /// naming, so the AppKey of a LoRaWAN 1.0 device is stored in the field `nwkKey`.
     fn root_keys(&mut self) -> Result<Option<DeviceKeys>, String> {
         let version = self.version.as_deref().map(|version| {
             let digits: String = version.chars().filter(char::is_ascii_digit).collect();
@@ -162,8 +166,8 @@ impl Record {
     }
 }
 
-/// Reads a delay in seconds, a data rate offset or a data rate. LoRaWAN frames have four bits for
-/// each of these values.
+/// Parses a number from 0 to 15. The RX1 delay (in seconds), the RX1 data rate offset and the RX2
+/// data rate must each fit in four bits.
 fn up_to_15(name: &str, text: &str) -> Result<u8, String> {
     let value = u8::try_from(number(name, text)?).ok().filter(|value| *value <= 15);
     value.ok_or_else(|| format!("{name} `{}` is not within 0 to 15", shown(text)))

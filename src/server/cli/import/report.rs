@@ -12,17 +12,17 @@ use super::is_written;
 use crate::cli::CliError;
 use crate::cli::print::{Out, clean};
 
-/// Maximum number of rows that the text shows for each kind of result. The output with `--json`
-/// contains all rows.
+/// Maximum number of rows that the text output lists for each kind of result. The output with
+/// `--json` contains all rows.
 const SHOWN_MAX: usize = 50;
-/// Errors about missing values, each with the command line option that supplies the value for all
-/// rows.
+/// Pairs of a server error message and the command-line option that fixes the error. For example,
+/// `--application` sets the application for devices that have none in the import file.
 const MISSING: [(&str, &str); 2] =
     [("say which application", "--application"), ("say which device profile", "--profile")];
 /// Shortest time between two updates of the progress line.
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 
-/// One row of the import file, with the server's answer about it.
+/// One row of the import file, together with the server's result for that row.
 struct Line {
     line: usize,
     verdict: DeviceVerdict,
@@ -33,12 +33,13 @@ pub(super) struct Report {
     lines: Vec<Line>,
     left_out: Vec<String>,
     notes: Vec<String>,
-    /// Number of devices that the command has written; `None` if it did not write.
+    /// Number of devices that the command has imported, or `None` if the import stopped after the
+    /// dry run.
     written: Option<usize>,
 }
 
 impl Report {
-    /// Creates a report from the file alone, before the command sends a request to the server.
+    /// Creates the initial report from the parsed file, before any rows are sent to the server.
     pub(super) fn of(reading: &mut Reading) -> Self {
         let lines = reading.rows.iter().map(|row| {
             let verdict = match &row.device {
@@ -62,7 +63,8 @@ impl Report {
         }
     }
 
-    /// Adds the server's results for the rows in `piece`.
+    /// Records the server's results for one batch of devices. `piece` contains the row index of
+    /// each device in the batch.
     pub(super) fn add(&mut self, piece: &[usize], verdicts: Vec<DeviceVerdict>) {
         for (at, mut verdict) in piece.iter().zip(verdicts) {
             for (missing, option) in MISSING {
@@ -79,13 +81,14 @@ impl Report {
         self.count(ImportAction::Refused)
     }
 
-    /// Returns the indexes of the rows whose device must be written.
+    /// Returns the indices of the rows to import: those for which the dry run reported a new or
+    /// changed device.
     pub(super) fn wanted(&self) -> Vec<usize> {
         let wanted = self.lines.iter().enumerate();
         wanted.filter(|(_, line)| is_written(line.verdict.action)).map(|(at, _)| at).collect()
     }
 
-    /// Stores how many devices the command has written.
+    /// Records in the report how many devices were actually imported.
     pub(super) fn written(&mut self, written: usize) {
         self.written = Some(written);
     }
@@ -111,7 +114,8 @@ impl Report {
         out.line(&self.summary())
     }
 
-    /// Prints each remark of the server once, with the number of devices to which it applies.
+    /// Prints each distinct note from the server once, together with the number of devices it
+    /// applies to.
     fn show_notes(&self, out: &Out) -> Result<(), CliError> {
         let mut notes: BTreeMap<&str, usize> = BTreeMap::new();
         for note in self.lines.iter().flat_map(|line| &line.verdict.notes) {
@@ -189,8 +193,8 @@ fn changes(verdict: &DeviceVerdict) -> String {
     changes.collect::<Vec<_>>().join(", ")
 }
 
-/// A line on the terminal that counts the devices that are done. Without a terminal, nothing is
-/// shown.
+/// A progress line on the terminal that shows how many devices have been processed. The progress
+/// line is only shown if standard error is a terminal.
 pub(super) struct Progress {
     verb: &'static str,
     all: usize,
@@ -209,7 +213,8 @@ impl Progress {
             return;
         }
         (self.shown_at, self.is_shown) = (Instant::now(), true);
-        // An error is ignored, because the progress need not be shown if the terminal is closed.
+        // Ignore write errors, because the progress display no longer matters if the terminal has
+        // closed.
         let _ = write!(terminal, "\r{count} of {} devices {}", self.all, self.verb);
         let _ = terminal.flush();
     }

@@ -1,5 +1,5 @@
-//! Tests the import with files as other servers, scripts, makers and spreadsheets write them, and
-//! with hostile files.
+//! Tests for the device import. The test inputs imitate real files from network servers, scripts,
+//! device manufacturers and spreadsheets. Some test inputs are malicious.
 
 use node::api::wire::{DeviceKeys, ImportedSession};
 use serde_json::json;
@@ -32,11 +32,11 @@ fn one_device_is_the_same_in_every_kind_of_file() {
     let upper = KEY.to_uppercase();
     let files = [
         format!("dev_eui,join_eui,app_key,name\n{EUI},0000000000000000,{KEY},room 5\n"),
-        // In some countries, spreadsheets separate values by semicolons. Two lines precede the
-        // table: one names the separator, and one is a title.
+        // In some countries, spreadsheets separate values by semicolons. This file has two extra
+        // lines before the table: a `sep=;` line that declares the separator, and a title.
         format!("sep=;\r\nKeys;;\r\n\r\nName;Device EUI;AppKey\r\nroom 5;{EUI};{upper}\r\n"),
         format!("\"APP KEY\"\t\"DevEUI\"\t\"Name\"\r{upper}\t70-B3-D5-7E-D0-00-12-34\troom 5\r"),
-        // A table of keys, as a device maker delivers it.
+        // A table of keys in the format that device manufacturers supply.
         format!("SN,Name,DevEUI,AppEUI,AppKey\n6468,room 5,=\"{EUI}\",n/a,{KEY}\n"),
         format!(
             "id;dev_eui;join_eui;name;lorawan_version;app_key;nwk_key\n\
@@ -89,8 +89,8 @@ fn the_bytes_of_a_file_are_read_as_its_program_saved_them() {
     for file in files {
         assert_eq!(only(&file).1.as_deref(), Some("Büro"), "{file:?}");
     }
-    // A text in an old code page is refused, because the same byte means a different letter in each
-    // code page.
+    // Text in a legacy code page is rejected, because the same byte can mean different characters
+    // in different code pages.
     let why = Reading::of(&latin, false).unwrap_err().to_string();
     assert!(why.contains("save the text as UTF-8"), "{why}");
 }
@@ -117,7 +117,8 @@ fn an_activation_comes_with_its_counters() {
         (session(&own.to_string()).f_cnt_up, session(&own.to_string()).channels.as_str()),
         (8, "0-7")
     );
-    // Some lists also contain the last DevAddr of devices that activate over the air.
+    // Some exported device lists include the last DevAddr of an OTAA device, without any session
+    // keys.
     let mut joins = read(format!("DevEUI,AppKey,DevAddr\n{EUI},{KEY},01020304\n"));
     assert_eq!(joins.rows.remove(0).device.unwrap().session, None);
 }

@@ -6,10 +6,12 @@ use node::reading;
 
 use super::file::{FILE_BYTES_MAX, FileError};
 
-/// Decodes the bytes of a file. The accepted encodings are those of [`reading::text`].
+/// Decodes the bytes of a file. See the [`reading::text`] function for the supported text
+/// encodings.
 ///
-/// * Errors: for example, the text is encoded in an old code page. The module cannot know the code
-///   page, and a wrong guess would garble names.
+/// * Errors: the file cannot be decoded, for example because it uses a legacy code page. Legacy
+///   code pages are rejected because they cannot be detected reliably, and a wrong guess would
+///   garble device names.
 pub(super) fn text_of(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(FileError::TooLong { bytes: bytes.len() });

@@ -4,10 +4,11 @@
 use lorawan::{DevAddr, DevEui, Key};
 use node::reading;
 
-/// The first three bytes of the EUIs of well-known makers of LoRaWAN devices.
+/// The three-byte EUI prefixes (OUIs) of well-known LoRaWAN device manufacturers.
 ///
-/// Source: the MA-L registry of IEEE. Many small makers share the prefix `70b3d5`. The list omits
-/// Multi-Tech, because the prefix `000800` is the same in both byte orders.
+/// Source: the MA-L registry of IEEE. Many small device manufacturers share the EUI prefix
+/// `70b3d5`. This list deliberately omits Multi-Tech's prefix, `00 08 00`. The bytes `00 08 00` are
+/// a palindrome, so they do not reveal the byte order of an EUI.
 const MAKERS: [[u8; 3]; 23] = [
     [0x70, 0xB3, 0xD5], // IEEE Registration Authority
     [0x00, 0x04, 0xA3], // Microchip
@@ -33,7 +34,7 @@ const MAKERS: [[u8; 3]; 23] = [
     [0xF0, 0x3D, 0x29], // Actility
     [0xFC, 0xC2, 0x3D], // Atmel
 ];
-/// Longest value that an error message shows, in characters.
+/// An error message quotes at most this many characters of a value.
 const SHOWN_MAX: usize = 40;
 
 /// Prepares a value for an error message: shortens it, and replaces control characters.
@@ -48,7 +49,8 @@ pub(super) fn shown(text: &str) -> String {
 
 /// Returns the hexadecimal digits in a table cell; `None` if the cell is empty.
 ///
-/// Some programs write digits as `="0018.."`, so that a spreadsheet does not read them as a number.
+/// Some programs export an EUI as a formula, such as `="0018b20000000001"`, so that spreadsheets
+/// treat it as text.
 pub(super) fn digits_of(text: &str) -> Option<&str> {
     let text = text.trim();
     let inner = text.strip_prefix("=\"").and_then(|text| text.strip_suffix('"'));
@@ -60,7 +62,7 @@ pub(super) fn digits_of(text: &str) -> Option<&str> {
 /// Reads an EUI, and returns it as 16 hexadecimal digits.
 ///
 /// * `reverse`: whether to reverse an EUI that is written backwards.
-/// * Errors: the text says what is wrong with the value, and what to do.
+/// * Errors: a message that explains what is wrong with the value and how to fix it.
 pub(super) fn eui(name: &str, text: &str, reverse: bool) -> Result<String, String> {
     not_a_number(name, text)?;
     let eui: DevEui = text.parse().map_err(|error| {
@@ -103,8 +105,8 @@ pub(super) fn address(text: &str) -> Result<String, String> {
     Ok(address.to_string())
 }
 
-/// Refuses a value like `7.0B3D5E+15`: an EUI or key that a spreadsheet has rounded to a
-/// floating-point number.
+/// Rejects a value such as `7.0B3D5E+15`, which results when a spreadsheet converts an EUI or a key
+/// to a floating-point number.
 fn not_a_number(name: &str, text: &str) -> Result<(), String> {
     let text = text.trim();
     let Some((head, power)) = text.rsplit_once(['E', 'e']) else { return Ok(()) };
@@ -127,7 +129,8 @@ fn not_a_number(name: &str, text: &str) -> Result<(), String> {
     ))
 }
 
-/// Returns a hint for the error message if a spreadsheet may have dropped leading zeros.
+/// Checks whether a spreadsheet might have stripped leading zeros from `text`. If so, returns a
+/// hint to append to the error message.
 fn lost_zeros(text: &str, wanted: usize) -> String {
     let text = text.trim();
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -138,7 +141,8 @@ fn lost_zeros(text: &str, wanted: usize) -> String {
     String::new()
 }
 
-/// Reads a whole number. The number can follow a name, as in `RX_DELAY_5`.
+/// Reads a whole number. An enum name that ends in digits is also accepted, so `RX_DELAY_5` is read
+/// as 5.
 pub(super) fn number(name: &str, text: &str) -> Result<u32, String> {
     let digits = text.trim().rsplit('_').next().unwrap_or_default();
     let number = reading::whole(digits).and_then(|number| number.try_into().ok());
@@ -147,7 +151,7 @@ pub(super) fn number(name: &str, text: &str) -> Result<u32, String> {
 
 /// Reads a value that means yes or no.
 pub(super) fn flag(name: &str, text: &str) -> Result<bool, String> {
-    // Spreadsheets write the words true and false in the language of their user.
+    // Spreadsheets translate the words "true" and "false" into the user's language.
     let flag = match text.trim().to_lowercase().as_str() {
         "yes" | "wahr" | "vrai" => Some(true),
         "no" | "falsch" | "faux" => Some(false),
@@ -168,7 +172,8 @@ mod tests {
         }
         let short = eui("DevEUI", "4120011223344", false).unwrap_err();
         assert!(short.contains("drops zeros"), "{short}");
-        // EUIs that contain `1E15` are not numbers in scientific notation.
+        // A valid EUI that happens to contain `1E15` must not be mistaken for a number in
+        // scientific notation.
         for (text, wanted) in [
             ("70b3d57ed0001e15", "70b3d57ed0001e15"),
             ("1E15000000000001", "1e15000000000001"),
@@ -187,7 +192,8 @@ mod tests {
         assert!(why.contains("70b3d57ed0001234?"), "{why}");
         let turned = eui("DevEUI", "341200D07ED5B370", true);
         assert_eq!(turned.as_deref(), Ok("70b3d57ed0001234"));
-        // An EUI is reversed only if exactly one of its ends belongs to a known maker.
+        // An EUI is only reversed if the reversed form starts with a known manufacturer prefix and
+        // the original form does not.
         for text in ["70b3d50000d5b370", "0102030405060708"] {
             assert_eq!(eui("DevEUI", text, true).as_deref(), Ok(text));
         }

@@ -1,34 +1,35 @@
-//! The format of a file of server cases, which are tests for LoRaWAN servers. An unknown field
-//! makes a test case fail, because the runner would otherwise ignore a part of the test.
+//! Defines the JSON format of a file that contains test cases for LoRaWAN network servers. An
+//! unknown field makes a test case fail, because the test runner would otherwise silently skip part
+//! of the test.
 
 use std::fmt;
 
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Largest file of cases that the runner reads, in bytes.
+/// Maximum size of a test case file, in bytes.
 pub(super) const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// The reason why the runner cannot use a file of cases.
+/// The reason why the test runner cannot load a test case file.
 #[derive(Debug, thiserror::Error)]
 pub enum CaseFileError {
-    /// The file of cases cannot be read.
+    /// The test case file cannot be read.
     #[error("{file}: {source}")]
     Read {
         /// Path of the file.
         file: String,
-        /// The error of the operating system.
+        /// The underlying operating system error.
         source: std::io::Error,
     },
-    /// The content is not a file of cases.
+    /// The file is not valid JSON in the test case format.
     #[error("{file}: {source}")]
     Json {
         /// Path of the file.
         file: String,
-        /// The position and the reason of the first error in the file.
+        /// The position and cause of the first parse error.
         source: serde_json::Error,
     },
-    /// The file of cases is too large.
+    /// The test case file exceeds the size limit.
     #[error("{file} has {bytes} bytes, at most {FILE_BYTES_MAX}")]
     TooLarge {
         /// Path of the file.
@@ -38,8 +39,8 @@ pub enum CaseFileError {
     },
 }
 
-/// The content of a whole file of cases. The source, the licence and the conventions in the file
-/// are for people, so the runner ignores them.
+/// The contents of a test case file. The test runner ignores the file's source, licence and
+/// conventions fields, which are meant for human readers.
 #[derive(Debug, Deserialize)]
 pub(super) struct CaseFile {
     pub(super) common: Common,
@@ -52,15 +53,16 @@ pub(super) struct Common {
     pub(super) network: Network,
 }
 
-/// Settings of the network that a file of cases can change. All other settings have the defaults of
-/// the region.
+/// The network settings that a test case file can override. All other network settings use the
+/// region's defaults.
 #[derive(Debug, Deserialize)]
 pub(super) struct Network {
     pub(super) net_id: String,
 }
 
-/// A case of which the runner has read only the name and the required features. If the server has
-/// the required features, the runner later reads `rest` as a [`Case`].
+/// A partly parsed test case: only its id, name and required features have been deserialized. The
+/// other JSON fields stay unparsed in `rest`. The test runner parses the complete [`Case`] only if
+/// the server supports the required features.
 #[derive(Debug, Deserialize)]
 pub(super) struct RawCase {
     pub(super) id: String,
@@ -72,11 +74,12 @@ pub(super) struct RawCase {
 
 #[derive(Debug, Deserialize)]
 pub(super) struct BlackBox {
-    /// Features that the server needs for this case, in addition to LoRaWAN 1.0 class A.
+    /// Features that the server must support to run this test case, in addition to LoRaWAN 1.0
+    /// class A.
     pub(super) features: Vec<String>,
 }
 
-/// The content of a test case, if the runner knows all its fields.
+/// A fully parsed test case. Parsing fails if the test case has an unknown field.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Case {
@@ -103,7 +106,8 @@ pub(super) struct Provision {
 #[serde(deny_unknown_fields)]
 pub(super) struct Gateway {
     pub(super) gateway_id: String,
-    /// The runner ignores this field, because it concerns only private gateways.
+    /// The tenant that owns the gateway. The test runner ignores this field, because a gateway's
+    /// tenant matters only if the gateway is private.
     #[serde(rename = "tenant")]
     _tenant: Option<String>,
 }
@@ -121,7 +125,7 @@ pub(super) struct Profile {
     pub(super) supports_otaa: bool,
     #[serde(default)]
     pub(super) device_status_req_interval: u32,
-    /// A class A device does not need this field, so the runner ignores it.
+    /// The test runner ignores this field, which is irrelevant to class A devices.
     #[serde(rename = "class_b_params")]
     _class_b_params: Option<Value>,
 }
@@ -155,7 +159,7 @@ pub(super) struct Keys {
     pub(super) app_key: String,
 }
 
-/// The session of a device, in the form in which another server stores it.
+/// A device session, in the storage format of another LoRaWAN server.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Session {
@@ -187,7 +191,7 @@ pub(super) struct AppSKey {
     pub(super) aes_key: String,
 }
 
-/// A preparation that the runner makes before the uplink of a test case.
+/// A setup step that is performed before the test case's uplink is sent.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Step {
@@ -217,8 +221,8 @@ pub(super) struct Item {
     pub(super) is_pending: bool,
     pub(super) f_cnt_down: Option<u32>,
     pub(super) is_encrypted: bool,
-    /// Time in seconds after which a server gives up a sent downlink. The runner ignores this
-    /// field.
+    /// How long to wait for the device to acknowledge a downlink that has been sent, in seconds.
+    /// The test runner ignores this field.
     #[serde(rename = "timeout_after")]
     _timeout_after: Option<Value>,
     pub(super) expires_in_s: Option<i64>,
@@ -269,13 +273,13 @@ pub(super) struct RxInfo {
 pub(super) struct Expect {
     pub(super) events: Vec<ExpectedEvent>,
     pub(super) state: ExpectedState,
-    /// The expected downlink. If the field is missing, any behaviour passes the test. If the field
-    /// is `null`, the node must not send a downlink.
+    /// The expected downlink. If this field is absent, the test case does not check downlinks. If
+    /// the field is `null`, the node must not send a downlink.
     #[serde(default, deserialize_with = "present")]
     pub(super) downlink: Option<Option<Downlink>>,
 }
 
-/// The kind of an expected event, and the fields that the event must have.
+/// An event that a test case expects: the event type, and the fields that the event must contain.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct ExpectedEvent {
     #[serde(rename = "type")]
@@ -310,7 +314,7 @@ pub(super) struct Of<T> {
 #[serde(deny_unknown_fields)]
 pub(super) struct Downlink {
     pub(super) gateway_id: Option<String>,
-    /// The expected downlink for RX1, followed by the one for RX2.
+    /// The expected RX1 downlink, followed by the expected RX2 downlink.
     pub(super) alternatives: Vec<Alternative>,
 }
 
@@ -320,13 +324,13 @@ pub(super) struct Alternative {
     pub(super) hex: String,
     #[serde(rename = "mtype")]
     _mtype: String,
-    /// The runner ignores this field, because it only explains the bytes of the downlink.
+    /// A human-readable decoding of the downlink's bytes, which the test runner ignores.
     #[serde(rename = "decoded")]
     _decoded: Option<Value>,
     pub(super) tx: Option<TxInfo>,
 }
 
-/// Reads an optional JSON field so that `null` differs from a missing field.
+/// Deserializes an optional JSON field, distinguishing an explicit `null` from a missing field.
 fn present<'de, D, T>(deserializer: D) -> Result<Option<Option<T>>, D::Error>
 where
     D: serde::Deserializer<'de>,
@@ -335,7 +339,7 @@ where
     Option::deserialize(deserializer).map(Some)
 }
 
-/// Converts a LoRaWAN version like `1.0.4` or `Lorawan104` into the form of the API.
+/// Converts a LoRaWAN version like `1.0.4` or `Lorawan104` to the format that Tern's API uses.
 pub(super) fn mac_version(text: &str) -> String {
     let digits: Vec<String> = text
         .trim_start_matches("Lorawan")
@@ -346,15 +350,15 @@ pub(super) fn mac_version(text: &str) -> String {
     format!("LORAWAN_{}", digits.join("_"))
 }
 
-/// Converts a revision of the regional parameters like `RP002-1.0.3` or `A` into the form of the
-/// API.
+/// Converts a Regional Parameters revision like `RP002-1.0.3` or `A` to the format that Tern's API
+/// uses.
 pub(super) fn revision(text: &str) -> String {
     text.replace(['-', '.'], "_")
 }
 
-/// Converts a hexadecimal text into bytes.
+/// Decodes a hexadecimal string into bytes.
 ///
-/// * Errors: the text is not hexadecimal.
+/// * Errors: the string is not valid hexadecimal.
 pub(super) fn unhex(text: &str) -> Result<Vec<u8>, String> {
     let error = || format!("{text:?} is not hexadecimal");
     if !text.is_ascii() || !text.len().is_multiple_of(2) {

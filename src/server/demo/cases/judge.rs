@@ -67,7 +67,8 @@ fn events(wanted: &[ExpectedEvent], seen: &[Message], found: &mut Vec<String>) {
             found.extend(left.iter().map(|(kind, body)| format!("an event: {kind} {body}")));
             continue;
         }
-        // A received event counts for only one of the expected events.
+        // Remove each received event after it has matched, so that it cannot satisfy a second
+        // expectation.
         let fits = |(kind, body): &(&str, Value)| mismatch(event, kind, body).is_none();
         if let Some(position) = left.iter().position(fits) {
             left.remove(position);
@@ -79,7 +80,7 @@ fn events(wanted: &[ExpectedEvent], seen: &[Message], found: &mut Vec<String>) {
     }
 }
 
-/// Returns a text that says why an event does not match the expected one; `None` if it matches.
+/// Describes how an event differs from the expected event; returns `None` if the two match.
 fn mismatch(wanted: &ExpectedEvent, kind: &str, body: &Value) -> Option<String> {
     let wanted_kind = if wanted.kind == "uplink" { "up" } else { &wanted.kind };
     if kind != wanted_kind {
@@ -88,7 +89,8 @@ fn mismatch(wanted: &ExpectedEvent, kind: &str, body: &Value) -> Option<String> 
     wanted.fields.iter().find_map(|(name, value)| {
         let fits = match (name.as_str(), value) {
             ("dev_eui", value) => body.pointer("/deviceInfo/devEui") == Some(value),
-            // Every server generates its own ids, so check only that the event has one.
+            // A test case cannot predict the event's `deduplicationId`, so only check that the ID
+            // is not empty.
             ("deduplicationId", Value::String(text)) if text.is_empty() => {
                 body.get("deduplicationId").and_then(Value::as_str).is_some_and(|id| !id.is_empty())
             }
@@ -105,8 +107,8 @@ fn mismatch(wanted: &ExpectedEvent, kind: &str, body: &Value) -> Option<String> 
     })
 }
 
-/// Compares two JSON values like protobuf: default values can be missing, and numbers can be
-/// rounded to single precision.
+/// Compares two JSON values as if they were protobuf fields. An omitted field is treated as having
+/// its default value. Numbers are compared with the precision of an `f32`.
 fn equal(wanted: &Value, seen: Option<&Value>) -> bool {
     match (wanted, seen) {
         (Value::Bool(false), None) => true,

@@ -1,8 +1,8 @@
-//! Runs the command `tern demo cases FILE`, which tests a new node with each case of a file. The
-//! runner uses this node as any client does, through the API, datagrams and MQTT.
+//! Implements `tern demo cases FILE`, which runs each test case in a file against a fresh node. The
+//! test runner talks to the node as ordinary clients do, through the API, UDP datagrams and MQTT.
 //!
-//! The runner skips a case only if the server lacks a feature that the case needs. The id of a case
-//! has no effect on its result. A case fails if it contains a field that the runner does not know.
+//! A test case is skipped only if it needs a feature that the server lacks. The ID of a test case
+//! has no effect on its result. A test case fails if it contains an unknown field.
 
 mod file;
 mod judge;
@@ -19,39 +19,40 @@ use super::DemoError;
 
 pub use self::file::CaseFileError;
 
-/// Optional features of this server that test cases can require, beyond LoRaWAN 1.0 class A.
+/// The optional features that this server supports in addition to LoRaWAN 1.0 class A. A test case
+/// is skipped if it needs a feature that is not listed here.
 const FEATURES: [&str; 0] = [];
-/// Maximum number of nodes that run at the same time. The nodes mostly wait, so their number can be
-/// higher than the number of processors.
+/// Maximum number of nodes that run at the same time. It is fine to run more nodes than there are
+/// CPUs, because the nodes are idle most of the time.
 const NODES_MAX: usize = 8;
 
 /// The result of one test case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The node behaved as the case expects.
+    /// The node behaved as the test case expects.
     Passed,
-    /// The behaviour of the node differed from what the case expects. Each text describes one
-    /// deviation from the expected behaviour.
+    /// The node did not behave as the test case expects. Each string describes one deviation from
+    /// the expected behaviour.
     Failed(Vec<String>),
-    /// The runner skipped the case, because the server lacks the listed features.
+    /// The test case was skipped, because the server lacks the listed features.
     Skipped(Vec<String>),
 }
 
-/// The name and the result of one case.
+/// The name and the result of one test case.
 #[derive(Clone, Debug)]
 pub struct CaseReport {
-    /// The id of the case in the file.
+    /// The test case's `id` field.
     pub id: String,
-    /// The name of the case.
+    /// The name of the test case.
     pub name: String,
-    /// The result of the case.
+    /// Whether the test case passed, failed or was skipped.
     pub verdict: Verdict,
 }
 
-/// Runs the cases of a file. Prints each case that did not pass, followed by the number of cases
-/// per result.
+/// Runs all test cases in a file. Prints each failed or skipped test case, followed by the totals.
 ///
-/// * Errors: the file cannot be used; [`DemoError::Failed`] if a case failed.
+/// * Errors: fails if the file cannot be loaded. Returns [`DemoError::Failed`] if any test case
+///   fails.
 pub async fn run_file(file: &Path) -> Result<(), DemoError> {
     let reports = run_cases(file).await?;
     let mut out = io::stdout().lock();
@@ -61,10 +62,10 @@ pub async fn run_file(file: &Path) -> Result<(), DemoError> {
     if failed == 0 { Ok(()) } else { Err(DemoError::Failed(format!("{failed} cases failed"))) }
 }
 
-/// Runs the cases of a file without printing their results.
+/// Runs all test cases in a file without printing their results.
 ///
-/// * Returns the result of each case, in the order of the file.
-/// * Errors: the file cannot be used.
+/// * Returns one report per test case, in the order in which the file lists them.
+/// * Errors: the file cannot be loaded.
 pub async fn run_cases(file: &Path) -> Result<Vec<CaseReport>, CaseFileError> {
     let cases = read(file)?;
     let net_id = cases.common.network.net_id.as_str();

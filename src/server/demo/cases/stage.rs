@@ -1,5 +1,5 @@
-//! Runs one case on its own node. Registers the devices and gateways of the case, sends its frame,
-//! and records what the node does.
+//! Runs a single test case against a newly started node. Registers the test case's devices and
+//! gateways, sends its uplink, and records the node's response.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,30 +27,31 @@ use super::file::{Case, Device, Item, Profile, RxInfo, Session, Step, Trigger, T
 use super::file::{mac_version, revision, unhex};
 use crate::world::RealWorld;
 
-/// Value of the gateway's counter at the end of the uplink, in microseconds.
+/// The gateway's microsecond counter (`tmst`) at the end of the uplink.
 pub(super) const UPLINK_TMST: u32 = 3_000_000;
-/// Time for which the runner collects events and downlinks after the uplink.
+/// How long the test runner collects events and downlinks after sending the uplink.
 const SILENCE: Duration = Duration::from_secs(3);
-/// Time limit for the server to acknowledge a datagram.
+/// How long to wait for the server to acknowledge a datagram.
 const ANSWER: Duration = Duration::from_secs(5);
 
-/// What the node did after the uplink of a test case.
+/// Records how the node responded to a test case's uplink.
 #[derive(Debug, Default)]
 pub(super) struct Observed {
-    /// The events that the runner received over MQTT.
+    /// The events that the test runner received over MQTT.
     pub(super) events: Vec<Message>,
-    /// The downlinks that the node sent (PULL_RESP), each with the id of the gateway that received
-    /// it.
+    /// The downlinks that the node sent (PULL_RESP), each paired with the id of the destination
+    /// gateway.
     pub(super) downlinks: Vec<(String, Txpk)>,
-    /// The activations of the devices after the uplink, by DevEUI.
+    /// The session of each device, keyed by DevEUI. The test runner reads the sessions from the API
+    /// after sending the uplink.
     pub(super) activations: BTreeMap<String, wire::DeviceActivation>,
-    /// The classes of the devices after the uplink, by DevEUI.
+    /// Each device's LoRaWAN class after the uplink, keyed by DevEUI.
     pub(super) classes: BTreeMap<String, String>,
 }
 
-/// Runs a case on a new node.
+/// Runs a test case on a new node.
 ///
-/// * Errors: a text that says why the runner could not run the case.
+/// * Errors: a message that explains why the test case could not be run.
 pub(super) async fn run(case: &Case, net_id: &str) -> Result<Observed, String> {
     let net_id: NetId = net_id.parse().map_err(|error| format!("net_id: {error}"))?;
     let settings = NodeSettings { net_id, ..NodeSettings::new(&case.region) };
@@ -179,7 +180,8 @@ fn session_of(device: &Device, session: &Session) -> Result<ImportedSession, Str
     let app_s_key = match &session.app_s_key {
         Some(key) if key.kek_label.is_empty() => key.aes_key.clone(),
         Some(key) => return Err(format!("a key wrapped by {}", key.kek_label)),
-        // Without an AppSKey, these test cases expect the encrypted payload in the event.
+        // If the session has no AppSKey, the test case expects the event to contain the payload in
+        // encrypted form.
         None => String::new(),
     };
     let asked = device.last_device_status_request_age_s.map(|age| {
@@ -225,7 +227,8 @@ fn item_of(item: &Item) -> Result<QueueItem, String> {
     })
 }
 
-/// The simulated gateways of a case. Each gateway has one socket for uplinks and one for downlinks.
+/// The simulated gateways of a test case. Each gateway has one socket for uplinks and one for
+/// downlinks.
 struct Radio {
     gateways: Vec<(String, GatewayEui, UdpSocket, UdpSocket)>,
 }
@@ -277,8 +280,9 @@ impl Radio {
         Ok(())
     }
 
-    /// Waits for the next PULL_RESP to any gateway. The gateway refuses the downlink if `second` is
-    /// true, so that the node tries RX2.
+    /// Waits until any of the simulated gateways receives a PULL_RESP. To test the RX2 window, pass
+    /// `true` for `second`. The gateway then rejects the RX1 downlink, which makes the node retry
+    /// in RX2.
     async fn downlink(&self, second: bool) -> Result<(String, Txpk), String> {
         let mut buffers = vec![[0; 4096]; self.gateways.len()];
         let waits = self.gateways.iter().zip(&mut buffers).map(|((name, id, _, down), buffer)| {
@@ -288,7 +292,7 @@ impl Radio {
                 let Downward::PullResp { token, txpk } = downward else {
                     return Err(format!("unexpected {downward:?}"));
                 };
-                // Refuse the first downlink, so that the server also sends the downlink for RX2.
+                // Reject the RX1 downlink, so that the server also sends the RX2 downlink.
                 if second {
                     let reply = TxReply { status: TxStatus::CollisionPacket, power_used_dbm: None };
                     down.send(&reply.encode(head(token, *id))).await.map_err(text)?;
@@ -312,7 +316,7 @@ async fn acknowledged(socket: &UdpSocket, wanted: &Downward) -> Result<(), Strin
     if seen == *wanted { Ok(()) } else { Err(format!("{seen:?} instead of {wanted:?}")) }
 }
 
-/// Converts the LoRa modulation of a case into the type of the gateway protocol.
+/// Converts a test case's LoRa modulation parameters to the gateway protocol's `Modulation` type.
 pub(super) fn modulation(tx: &TxInfo) -> Result<Modulation, String> {
     let code_rate = match (tx.modu.as_str(), tx.cr.as_str()) {
         ("LORA", "4/5") => CodeRate::Cr45,
@@ -324,7 +328,7 @@ pub(super) fn modulation(tx: &TxInfo) -> Result<Modulation, String> {
     Ok(Modulation::Lora { spreading_factor: tx.sf, bandwidth_hz: tx.bw_hz, code_rate })
 }
 
-/// Collects the node's events and downlinks during [`SILENCE`].
+/// Collects the node's events and downlinks until the [`SILENCE`] period has elapsed.
 async fn listen(
     radio: &Radio,
     link: &mut Link,
@@ -345,7 +349,7 @@ async fn listen(
     }
 }
 
-/// Reads the activations and the classes of the devices through the API.
+/// Reads each device's session state and LoRaWAN class through the API.
 async fn look(case: &Case, node: &DemoNode, observed: &mut Observed) -> Result<(), String> {
     for device in &case.provision.devices {
         let dev_eui = device.dev_eui.clone();

@@ -1,10 +1,12 @@
-//! A world in which the links of one node can be cut. All nodes run in this process.
+//! An implementation of the `World` trait that can simulate a network partition by isolating one
+//! node. All nodes run in this process and use real sockets.
 //!
-//! The nodes use real sockets. A node reaches another node through connections that one of the two
-//! has opened, and this world watches the side that opens. While the links of a node are cut, its
-//! connections carry nothing, and new ones are not made. The connections do not end: as with a
-//! pulled cable, the nodes must notice the silence themselves. Gateways and MQTT clients of the
-//! node are not concerned.
+//! To simulate the partition, the node that opened a peer connection stops reading from it and
+//! writing to it. The node that accepted the connection does not need to do anything. While a node
+//! is isolated, its peer connections carry no data, and new peer connections cannot be established.
+//! Existing connections are not closed. As with an unplugged cable, the nodes get no error and can
+//! only detect the partition through timeouts. The partition does not affect the isolated node's
+//! traffic with gateways and MQTT clients.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,29 +22,31 @@ use crate::disk::FileDisk;
 use crate::doors::{TcpConnection, TcpListenerBound, TcpReader, TcpWriter};
 use crate::world::{RealWorld, UdpSocketBound};
 
-/// The switch for the links of all nodes.
+/// Controls the simulated network partition: determines which node, if any, is isolated.
 #[derive(Debug)]
 pub(super) struct Switch(watch::Sender<Option<SocketAddr>>);
 
 impl Switch {
-    /// Creates a switch that has cut no link.
+    /// Creates a `Switch` in its initial state, in which all nodes can reach each other.
     pub(super) fn new() -> Self {
         Self(watch::Sender::new(None))
     }
 
-    /// Cuts all links of the node that listens at this address for other nodes. `None` joins all
-    /// links again.
+    /// Isolates the node that has the given peer address from all other nodes. Passing `None` heals
+    /// the partition.
     pub(super) fn cut(&self, node: Option<SocketAddr>) {
         self.0.send_replace(node);
     }
 
-    /// Makes the world of the node that listens at `own` for other nodes.
+    /// Wraps a node's real I/O layer, so that this `Switch` can block the node's peer connections.
+    /// `own` is the node's peer address.
     pub(super) fn world(&self, own: SocketAddr, real: RealWorld) -> CableWorld {
         CableWorld { real, own, cut: self.0.subscribe() }
     }
 }
 
-/// One connection between two nodes, as the node sees it that has opened the connection.
+/// Tracks whether an outgoing peer connection is currently blocked by the simulated network
+/// partition.
 #[derive(Clone, Debug)]
 struct Cable {
     ends: [SocketAddr; 2],
@@ -50,12 +54,12 @@ struct Cable {
 }
 
 impl Cable {
-    /// Waits while the links of one of the two nodes are cut.
+    /// Waits until neither end of the connection is isolated.
     async fn whole(&mut self) {
         self.wait(false).await;
     }
 
-    /// Waits until the links of one of the two nodes are cut.
+    /// Waits until the simulated network partition cuts this connection.
     async fn broken(&mut self) {
         self.wait(true).await;
     }
@@ -63,14 +67,16 @@ impl Cable {
     async fn wait(&mut self, broken: bool) {
         let ends = self.ends;
         let is_so = |cut: &Option<SocketAddr>| cut.is_some_and(|cut| ends.contains(&cut)) == broken;
-        // The switch is gone at the end of the demonstration, and the state no longer changes.
+        // An error means that the demo has ended and has dropped the sending half of the channel.
+        // The awaited network change can then never happen, so this function never returns.
         if self.cut.wait_for(is_so).await.is_err() {
             std::future::pending::<()>().await;
         }
     }
 }
 
-/// The real world, with links to other nodes that can be cut.
+/// A wrapper around `RealWorld` that blocks connections to other nodes during a simulated network
+/// partition.
 #[derive(Clone, Debug)]
 pub(super) struct CableWorld {
     real: RealWorld,
@@ -132,7 +138,7 @@ impl World for CableWorld {
     }
 }
 
-/// A listener for other nodes and for MQTT clients.
+/// A TCP listener that accepts connections from other nodes or from MQTT clients.
 #[derive(Debug)]
 pub(super) struct CableListener(TcpListenerBound);
 
@@ -149,7 +155,9 @@ impl Listener for CableListener {
     }
 }
 
-/// A TCP connection. An accepted connection has no cable, because the other side has it.
+/// A TCP connection. Only outgoing connections have a `Cable`, which blocks traffic during a
+/// simulated partition. An accepted connection needs no blocking, because the connecting node
+/// already blocks the traffic in both directions.
 #[derive(Debug)]
 pub(super) struct CableStream {
     stream: TcpConnection,
@@ -169,7 +177,7 @@ impl Stream for CableStream {
     }
 }
 
-/// The receiving half of a connection.
+/// The read half of a connection.
 #[derive(Debug)]
 pub(super) struct CableReader {
     reader: TcpReader,
@@ -190,7 +198,7 @@ impl Reader for CableReader {
     }
 }
 
-/// The sending half of a connection.
+/// The write half of a connection.
 #[derive(Debug)]
 pub(super) struct CableWriter {
     writer: TcpWriter,

@@ -1,5 +1,6 @@
-//! Counts what happens to each reading. The counts come from the simulated devices and gateways and
-//! from the MQTT subscriber, and from no report of the server about itself.
+//! Tracks what happens to each uplink during the network partition demo. The statistics do not rely
+//! on the server's own reports. All data comes from the simulated devices, the simulated gateways
+//! and the MQTT subscriber.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,72 +9,79 @@ use clock::{Duration, Instant};
 use lorawan::{DevAddr, DevEui, Frame};
 use serde_json::{Value, json};
 
-/// Time that a device needs to send a reading and to listen for the acknowledgement. Readings that
-/// were sent shortly before the links returned do not show what a node can do alone.
+/// The time that a device needs to send an uplink and wait for the acknowledgement. An uplink sent
+/// less than three seconds before the partition heals might only be acknowledged afterwards. The
+/// acknowledgement statistics therefore ignore uplinks from the last three seconds of the
+/// partition.
 const EXCHANGE: Duration = Duration::from_secs(3);
 
-/// Identifies a reading by its device and its frame counter.
+/// Identifies an uplink by DevEUI and frame counter.
 type Key = (DevEui, u32);
 
-/// The course of one reading.
+/// The history of one uplink that carries a sensor reading.
 #[derive(Debug, Default)]
 struct Reading {
     confirmed: bool,
     sent_at: Instant,
-    /// Whether only the node that was cut off could receive the reading.
+    /// Whether the device was on the minority side of the network partition when it sent this
+    /// uplink.
     cut_off: bool,
-    /// When the device received an acknowledgement.
+    /// The time at which the device received the acknowledgement for this uplink.
     acknowledged_at: Option<Instant>,
     /// The nodes that have received this uplink from a gateway.
     takers: BTreeSet<usize>,
-    /// The ids of its events.
+    /// The ids of the MQTT events that were received for this uplink.
     events: BTreeSet<String>,
-    /// When the first event arrived.
+    /// The time at which the MQTT subscriber received the first event for this uplink.
     arrived_at: Option<Instant>,
 }
 
-/// All readings and downlinks of the demonstration.
+/// A record of all uplinks and downlinks in the network partition demo.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     readings: BTreeMap<Key, Reading>,
     frames: BTreeMap<Bytes, Key>,
-    /// The first frame with each downlink number of a device.
+    /// Remembers the first downlink seen with each DevAddr and frame counter, in order to detect
+    /// counter reuse.
     downlinks: BTreeMap<(DevAddr, u16), Bytes>,
     numbers_twice: usize,
-    /// When the links returned.
+    /// The time at which the network partition healed.
     joined_at: Option<Instant>,
 }
 
-/// The counts at one moment.
+/// A snapshot of the demo's statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counts {
-    /// Readings that the devices have sent, without repetitions.
+    /// Number of uplinks that the devices have sent, excluding retransmissions.
     pub(super) sent: usize,
-    /// Readings that a node has taken from a gateway.
+    /// Number of uplinks that a node has accepted from a gateway.
     pub(super) accepted: usize,
-    /// Confirmed readings that only the node that was cut off could receive, without those of the
-    /// last seconds.
+    /// Number of confirmed uplinks that devices sent on the isolated side of the network partition.
+    /// Uplinks sent in the last few seconds of the partition are excluded.
     pub(super) asked: usize,
-    /// The part of `asked` whose device received an acknowledgement before the links returned.
+    /// Number of confirmed uplinks that the isolated node acknowledged while the network was
+    /// partitioned. Uplinks sent in the last few seconds before the network recovered are excluded.
     pub(super) acknowledged: usize,
-    /// Readings that the node took while it was cut off, and that arrived after the links returned.
+    /// Number of delayed uplinks. An uplink is counted as delayed if it was sent on the minority
+    /// side of the partition and reached the MQTT subscriber only after the network recovered.
     pub(super) late: usize,
-    /// Time from the return of the links to the last late reading.
+    /// Time from the end of the partition until the last delayed uplink was delivered over MQTT.
     pub(super) caught_up: Duration,
-    /// Readings that nodes on both sides have taken.
+    /// Number of uplinks that were accepted by nodes on both sides of the partition.
     pub(super) both: usize,
-    /// Readings that the subscriber got as more than one event.
+    /// Number of uplinks for which the MQTT subscriber received more than one distinct event.
     pub(super) duplicate: usize,
-    /// Readings without an event.
+    /// Number of uplinks for which the MQTT subscriber has received no event.
     pub(super) lost: usize,
-    /// Downlinks with a number that the device had seen in another downlink.
+    /// Number of downlinks that reused the frame counter of a different downlink to the same
+    /// device.
     pub(super) numbers_twice: usize,
 }
 
 impl Ledger {
-    /// Records that a device sends a reading.
+    /// Records that a device has sent an uplink.
     ///
-    /// * `cut_off`: whether only a node that is cut off receives the device.
+    /// * `cut_off`: whether the sending device is on the isolated side of the network partition.
     pub(super) fn sent(
         &mut self,
         now: Instant,
@@ -87,7 +95,7 @@ impl Ledger {
         self.frames.insert(frame.clone(), (dev_eui, fcnt));
     }
 
-    /// Records that a node has taken a reading from a gateway.
+    /// Records that a gateway has forwarded an uplink and the given node has accepted it.
     pub(super) fn taken(&mut self, node: usize, frame: &Bytes) {
         let key = self.frames.get(frame);
         if let Some(reading) = key.and_then(|key| self.readings.get_mut(key)) {
@@ -95,39 +103,39 @@ impl Ledger {
         }
     }
 
-    /// Records that a device has received the acknowledgement of a reading.
+    /// Records that a device has received the acknowledgement for an uplink.
     pub(super) fn acknowledged(&mut self, now: Instant, dev_eui: DevEui, fcnt: u32) {
         if let Some(reading) = self.readings.get_mut(&(dev_eui, fcnt)) {
             reading.acknowledged_at.get_or_insert(now);
         }
     }
 
-    /// Records an event that the subscriber has received.
+    /// Records an uplink event that the MQTT subscriber has received.
     pub(super) fn arrived(&mut self, now: Instant, dev_eui: DevEui, fcnt: u32, id: &str) {
         let reading = self.readings.entry((dev_eui, fcnt)).or_default();
         reading.events.insert(id.to_owned());
         reading.arrived_at.get_or_insert(now);
     }
 
-    /// Records that a gateway sends a downlink. A device may get the same frame twice, but never
-    /// two frames with one number.
+    /// Records that a gateway has transmitted a downlink. Sending the same frame to a device twice
+    /// is allowed, but two different frames must never have the same frame counter.
     pub(super) fn radiated(&mut self, frame: &Bytes) {
         let Ok(Frame::Data(data)) = Frame::parse(frame) else { return };
         let first = self.downlinks.entry((data.dev_addr, data.fcnt)).or_insert(frame.clone());
         self.numbers_twice += usize::from(first != frame);
     }
 
-    /// Records that the links have returned.
+    /// Records that the network partition has healed.
     pub(super) fn joined(&mut self, now: Instant) {
         self.joined_at = Some(now);
     }
 
-    /// Returns whether each reading has an event.
+    /// Returns whether an MQTT event has arrived for every uplink.
     pub(super) fn is_complete(&self) -> bool {
         self.readings.values().all(|reading| !reading.events.is_empty())
     }
 
-    /// Returns whether each device has received at least `least` acknowledgements.
+    /// Returns whether every device has received at least `least` acknowledgements.
     pub(super) fn is_warm(&self, devices: usize, least: usize) -> bool {
         let mut acknowledged = BTreeMap::<DevEui, usize>::new();
         for ((dev_eui, _), reading) in &self.readings {
@@ -137,7 +145,7 @@ impl Ledger {
         acknowledged.len() == devices && acknowledged.values().all(|count| *count >= least)
     }
 
-    /// Counts everything that has happened so far.
+    /// Computes the statistics for the demo so far.
     pub(super) fn counts(&self) -> Counts {
         let mut counts = Counts { numbers_twice: self.numbers_twice, ..Counts::default() };
         for reading in self.readings.values() {
@@ -166,7 +174,7 @@ impl Ledger {
 }
 
 impl Counts {
-    /// Returns the counts as JSON for programs.
+    /// Returns the statistics as JSON.
     pub(super) fn json(&self) -> Value {
         json!({"ledger": {
             "sent": self.sent,
@@ -181,7 +189,7 @@ impl Counts {
         }})
     }
 
-    /// Returns the counts as a table for people.
+    /// Formats the statistics as a human-readable table.
     pub(super) fn table(&self) -> [String; 7] {
         let row = |name: &str, count: usize, what: &str| format!("{name:<28}{count:>5}   {what}");
         let acknowledged = format!("of {} confirmed readings that only n3 heard", self.asked);
@@ -201,7 +209,8 @@ impl Counts {
         ]
     }
 
-    /// Returns what went wrong; `None` if the server has kept its promises.
+    /// Returns an error message if an uplink was lost or duplicated, or a downlink frame counter
+    /// was reused. Otherwise returns `None`.
     pub(super) fn failure(&self) -> Option<String> {
         let Self { lost, duplicate, numbers_twice, .. } = self;
         (lost + duplicate + numbers_twice > 0).then(|| {
@@ -219,7 +228,8 @@ mod tests {
 
     const DEVICE: DevEui = DevEui::from_be_bytes([1; 8]);
 
-    /// Makes a frame with the frame counter 7. The payload is not encrypted, and the MIC is wrong.
+    /// Builds a test frame with frame counter 7. The payload is not encrypted, and the MIC is
+    /// invalid.
     fn frame(mhdr: u8, payload: u8) -> Bytes {
         Bytes::copy_from_slice(&[mhdr, 1, 2, 3, 4, 0, 7, 0, 1, payload, 0, 0, 0, 0])
     }

@@ -1,6 +1,7 @@
-//! Runs `tern demo --split`. Three nodes run in this process, and one of them is cut off from the
-//! others for a while. Its gateway still brings it frames. The lines on the left show what the
-//! other nodes decide meanwhile, and the lines on the right what the node decides alone.
+//! Runs `tern demo --split`. Three nodes run in this process, and a network partition temporarily
+//! isolates one of them. The isolated node continues to receive uplinks from its gateway. During
+//! the partition, the demo prints how each node handles each frame. The two connected nodes appear
+//! in the left column, and the isolated node in the right column.
 
 mod cable;
 mod ledger;
@@ -27,40 +28,42 @@ use super::{DemoArgs, DemoError};
 use crate::field::{Field, FieldConfig, FieldEvent};
 use crate::world::RealWorld;
 
-/// Index of the node that is cut off.
+/// Index of the node that the partition isolates.
 const ALONE: usize = 2;
-/// Time for which the node is cut off.
+/// Duration of the network partition.
 const CUT: Duration = Duration::from_secs(20);
-/// Number of acknowledgements that each device gets before the cut. After eight uplinks through the
-/// same gateways, the log grants the numbers of further downlinks to the node of these gateways.
-/// Without such numbers, the node could not acknowledge anything alone.
+/// Number of acknowledged uplinks that each device should have before the network partition begins.
+/// The cluster reserves a device's downlink frame counters for a node after the node's gateways
+/// have heard eight uplinks from the device. Every acknowledgement consumes a downlink frame
+/// counter, and an isolated node can only use counters that were reserved for it in advance.
 const ACKNOWLEDGEMENTS: usize = 10;
-/// Longest time before the cut.
+/// Maximum duration of the warm-up phase that precedes the network partition.
 const WARM_MAX: Duration = Duration::from_secs(40);
-/// Time for which the devices go on after the links have returned.
+/// How long the devices keep sending uplinks after the network partition has healed.
 const AFTER: Duration = Duration::from_secs(5);
-/// Longest time that the demonstration waits for the last readings.
+/// Maximum time that the demo waits for outstanding uplink events before it exits.
 const LAST_WORDS: Duration = Duration::from_secs(20);
-/// Time between two lines with the number of readings before the cut.
+/// How often the demo prints the uplink count during the warm-up phase.
 const COUNT_EVERY: Duration = Duration::from_secs(3);
-/// Time between two uplinks of a device before the cut. An acknowledgement in the first window ends
-/// the exchange after little more than a second.
+/// Interval between a device's uplinks before the network partition begins. The interval leaves
+/// enough time for an acknowledgement in RX1, which arrives just over one second after the uplink.
 const PACE_BEFORE: Duration = Duration::from_millis(1_500);
-/// Time between two uplinks of a device after the cut.
+/// Interval between a device's uplinks during and after the network partition.
 const PACE: Duration = Duration::from_millis(3_500);
-/// Maximum number of events and of lines that can wait in their queues.
+/// Capacity of each of the demo's two event channels. One carries simulated radio events, and the
+/// other carries the nodes' `tern watch` messages.
 const QUEUE_MAX: usize = 4_096;
 
-/// The stages of the demonstration.
+/// The stages of the network partition demo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The devices activate, and get their first acknowledgements.
+    /// Warm-up: the devices activate and receive their first acknowledgements.
     Warm { until: Instant },
-    /// One node is cut off.
+    /// A network partition isolates one node.
     Cut { until: Instant },
-    /// The links have returned.
+    /// The network partition has healed.
     Joined { until: Instant },
-    /// The devices send nothing new.
+    /// The devices have stopped sending new uplinks, and the demo waits for outstanding events.
     Closing { until: Instant },
 }
 
@@ -70,20 +73,20 @@ struct Play {
     field: Field,
     gateways: Vec<GatewayEui>,
     actors: Vec<Actor>,
-    /// The device of each address.
+    /// Maps each DevAddr to the DevEUI of the device that uses it.
     addresses: Vec<(DevAddr, DevEui)>,
     link: Link,
     voice: Voice,
     ledger: Ledger,
     stage: Stage,
-    /// The time at which the number of readings is shown next, before the cut.
+    /// The time at which the next progress line is printed during the warm-up phase.
     count_at: Instant,
 }
 
-/// Runs the demonstration. If the user stops it, the links return at once, and the readings are
-/// counted as usual.
+/// Runs the network partition demo. If the user interrupts the demo, the partition heals
+/// immediately, and the final statistics are reported as usual.
 ///
-/// * Errors: a reading was lost or delivered twice, or the number of a downlink was used twice.
+/// * Errors: an uplink was lost or delivered twice, or a downlink frame counter was reused.
 pub(super) async fn run(args: &DemoArgs, voice: Voice) -> Result<(), DemoError> {
     let region = Region::from_name(&args.region)?;
     explain(voice)?;
@@ -116,8 +119,9 @@ fn explain(voice: Voice) -> Result<(), DemoError> {
     voice.note(&text, &json!({"note": "starting", "nodes": NODES, "seconds": seconds}))
 }
 
-/// Chooses the gateways that receive a device. Only the gateway of the node that is cut off
-/// receives every second device. Gateways on both sides receive the device with the number 4.
+/// Determines which gateways are in range of the device with the given index. Odd-numbered devices
+/// can reach only one gateway, which is connected to the isolated node. Device 4 is in range of
+/// gateways on both sides of the network partition.
 fn signals(number: usize) -> Vec<Option<Signal>> {
     let near = Signal { rssi_dbm: -71, snr_ddb: 95 };
     let hears = |gateway: usize| match number {
@@ -128,7 +132,7 @@ fn signals(number: usize) -> Vec<Option<Signal>> {
     (0..usize::from(NODES)).map(|gateway| hears(gateway).then_some(near)).collect()
 }
 
-/// Returns whether only the gateway of the node that is cut off receives this device.
+/// Returns whether the device is out of range of all gateways except the isolated node's gateway.
 fn is_alone(number: usize) -> bool {
     let signals = signals(number);
     signals.iter().enumerate().all(|(gateway, signal)| signal.is_some() == (gateway == ALONE))
@@ -218,7 +222,7 @@ impl Play {
         }
     }
 
-    /// Begins the next stage if it is due.
+    /// Advances the demo to its next stage, if that stage is due.
     fn step(&mut self, now: Instant) -> Result<(), DemoError> {
         match self.stage {
             Stage::Warm { until }
@@ -250,7 +254,7 @@ impl Play {
         }
     }
 
-    /// Joins the links again.
+    /// Heals the network partition.
     fn join(&mut self, now: Instant) -> Result<(), DemoError> {
         self.cluster.cut(None);
         self.ledger.joined(now);
@@ -264,15 +268,16 @@ impl Play {
             .note(&format!("{time}  ====  {text}  ===="), &json!({"note": name, "node": "n3"}))
     }
 
-    /// Lets the devices send their first readings one after another.
+    /// Staggers the devices' first uplinks.
     fn take_turns(&mut self, now: Instant) {
         for (number, actor) in (1..).zip(&mut self.actors) {
             actor.next = now + PACE_BEFORE / 6 * number;
         }
     }
 
-    /// Lets devices activate or send a reading when they are due. All uplinks before the cut are
-    /// confirmed, and later every second one.
+    /// Sends the next join-request or sensor reading for each device whose timer has expired. Until
+    /// the network partition begins, the devices send only confirmed uplinks. From then on,
+    /// confirmed and unconfirmed uplinks alternate.
     fn act(&mut self, now: Instant) {
         let is_warm = !matches!(self.stage, Stage::Warm { .. });
         let pace = if is_warm { PACE } else { PACE_BEFORE };
@@ -288,8 +293,8 @@ impl Play {
                 continue;
             }
             actor.uplinks += 1;
-            // The devices keep the distance between their uplinks, because a gateway cannot answer
-            // two devices at the same time.
+            // Schedule the next uplink relative to the previous due time, so that the devices stay
+            // staggered. A gateway cannot transmit to two devices at once.
             actor.next = actor.next + pace;
             let reading = actor.quantity.reading(actor.uplinks);
             let uplink = match is_warm && actor.uplinks.is_multiple_of(2) {
@@ -300,7 +305,8 @@ impl Play {
         }
     }
 
-    /// Counts the events of the simulated devices and gateways, and shows the acknowledgements.
+    /// Records an event from a simulated device or gateway. Prints a line if a gateway has
+    /// transmitted a downlink with the ACK bit set.
     fn watch(&mut self, event: FieldEvent) -> Result<(), DemoError> {
         let place = |gateway| self.gateways.iter().position(|one| *one == gateway);
         match event {
@@ -352,7 +358,7 @@ impl Play {
         }
     }
 
-    /// Shows an acknowledgement that the gateway of a node sends.
+    /// Prints a line when the given node's gateway transmits an acknowledgement to a device.
     fn show_answer(&self, node: usize, frame: &[u8]) -> Result<(), DemoError> {
         let Ok(Frame::Data(data)) = Frame::parse(frame) else { return Ok(()) };
         let known = self.addresses.iter().rfind(|(dev_addr, _)| *dev_addr == data.dev_addr);
@@ -363,9 +369,10 @@ impl Play {
         self.say(node, &format!("{}: acknowledged", actor.name))
     }
 
-    /// Shows what a node has decided about a frame.
+    /// Prints a node's `tern watch` message, which says how the node handled a frame.
     fn show(&self, node: usize, line: &WatchLine) -> Result<(), DemoError> {
-        // The acknowledgements are shown when the gateway sends them.
+        // Do not print the node's report that a downlink was sent successfully. The report would be
+        // redundant, because `show_answer` already prints each acknowledgement sent to a device.
         let is_sent = line.kind == "downlink" && line.level == WatchLevel::Good;
         if is_sent || !["uplink", "downlink", "join"].contains(&line.kind.as_str()) {
             return Ok(());
@@ -373,7 +380,8 @@ impl Play {
         self.say(node, &without_payload(&line.verdict))
     }
 
-    /// Shows what a node says. Before the cut, the nodes have no sides.
+    /// Prints a message from a node. The output has two columns: the isolated node prints on the
+    /// right, and the other nodes print on the left. Prints nothing before the partition has begun.
     fn say(&self, node: usize, text: &str) -> Result<(), DemoError> {
         if matches!(self.stage, Stage::Warm { .. }) {
             return Ok(());
@@ -383,7 +391,7 @@ impl Play {
         self.voice.side(&time, side, &self.cluster.all[node].short, text)
     }
 
-    /// Counts an event from MQTT.
+    /// Records an MQTT uplink event in the demo's statistics.
     fn take(&mut self, event: Option<&Event>) {
         let Some(event) = event.filter(|event| event.kind == "up") else { return };
         if let Ok(dev_eui) = event.text("/deviceInfo/devEui").parse() {
@@ -392,7 +400,7 @@ impl Play {
         }
     }
 
-    /// Prints the ledger, and stops the nodes.
+    /// Prints the final statistics, and stops the nodes.
     async fn close(self) -> Result<(), DemoError> {
         let counts = self.ledger.counts();
         self.voice
@@ -410,7 +418,7 @@ impl Play {
     }
 }
 
-/// Leaves the payload out of a line about an uplink.
+/// Shortens a `tern watch` message by removing the uplink's FPort and payload.
 fn without_payload(verdict: &str) -> String {
     let Some((head, rest)) = verdict.split_once(" on port ") else { return verdict.to_owned() };
     let end = rest.find(", ").map_or("", |at| &rest[at..]);

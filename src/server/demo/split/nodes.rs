@@ -1,5 +1,5 @@
-//! Three nodes in this process, on free ports of the loopback interface. Their data is in a folder
-//! that is removed at the end.
+//! Runs three nodes in this process, on free loopback ports. The nodes store their data in a
+//! temporary folder that is removed when the demo exits.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -23,28 +23,29 @@ use crate::world::draw;
 
 /// Number of nodes.
 pub(super) const NODES: u8 = 3;
-/// Time limit for the nodes to form a cluster.
+/// How long to wait for the nodes to form a cluster.
 const READY_WITHIN: Duration = Duration::from_secs(30);
-/// Time limit for the nodes to stop.
+/// How long to wait for the nodes to shut down.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
-/// Pause after an error of a node's live view.
+/// How long to wait before retrying after a failed attempt to read a node's activity feed
+/// (`tern watch`).
 const WATCH_PAUSE: Duration = Duration::from_millis(200);
 
-/// One node of the demonstration.
+/// One node of the demo.
 pub(super) struct Member {
     /// Short name of the node, like `n1`.
     pub(super) short: String,
     /// Addresses at which the node listens.
     pub(super) ports: Ports,
     handle: Handle<CableWorld>,
-    /// The local administrator of the node.
+    /// A client that calls the node's API as the local administrator.
     pub(super) admin: Admin,
     _http: HttpServer,
 }
 
-/// The three nodes, with the switch for their links.
+/// The demo's three nodes, and the controller that simulates a network partition between them.
 pub(super) struct Cluster {
-    /// The nodes, in the order of their numbers.
+    /// The nodes in order: `n1`, `n2`, `n3`.
     pub(super) all: Vec<Member>,
     switch: Switch,
     _reserved: UdpSocket,
@@ -72,12 +73,13 @@ impl Cluster {
         Ok(Self { all, switch, _reserved: reserved, _folder: folder })
     }
 
-    /// Cuts both links of a node, or joins all links if `node` is `None`.
+    /// Isolates a node from the other two nodes, or heals the network partition if `node` is
+    /// `None`.
     pub(super) fn cut(&self, node: Option<usize>) {
         self.switch.cut(node.map(|node| self.all[node].ports.peers));
     }
 
-    /// Waits until a node has ended by itself.
+    /// Waits until any node stops unexpectedly.
     pub(super) async fn failed(&self) -> DemoError {
         let waiting = self.all.iter().map(|node| {
             Box::pin(async { format!("{}: {}", node.short, node.handle.failed().await) })
@@ -85,10 +87,11 @@ impl Cluster {
         DemoError::Node(select_all(waiting).await.0)
     }
 
-    /// Stops all nodes at the same time.
+    /// Stops all nodes concurrently.
     pub(super) async fn stop(self) {
         let stopping = join_all(self.all.iter().map(|node| node.handle.stop()));
-        // The process ends soon, even if a node waits for a client that does not go.
+        // Use a timeout so that the process exits promptly, even if a node is waiting for a client
+        // to disconnect.
         let _ = tokio::time::timeout(STOP_WITHIN, stopping).await;
     }
 }
@@ -115,7 +118,8 @@ impl Member {
         Ok(Self { short, ports, handle, admin: Admin(data), _http: http })
     }
 
-    /// Sends the lines of the node's live view to `lines`, each with the number of the node.
+    /// Forwards the node's `tern watch` messages to the `lines` channel, and tags each message with
+    /// the node's index.
     pub(super) fn watch(&self, node: usize, lines: mpsc::Sender<(usize, WatchLine)>) {
         let handle = self.handle.clone();
         tokio::spawn(async move {
@@ -137,13 +141,13 @@ impl Member {
         });
     }
 
-    /// Returns the UDP address to which gateways send.
+    /// Returns the node's UDP address for gateway traffic.
     pub(super) const fn udp(&self) -> SocketAddr {
         self.ports.udp
     }
 }
 
-/// Reads the settings of a node from the text of its configuration file.
+/// Parses a node's settings from the contents of its configuration file.
 fn settings(config: &str) -> Result<ServeSettings, DemoError> {
     let mut source = Source::defaults();
     let read = source.add_toml("the demonstration", config).and_then(|()| source.finish());

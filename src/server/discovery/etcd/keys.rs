@@ -1,7 +1,7 @@
-//! Reads and writes keys in etcd, by the JSON gateway of API version 3 or by API version 2.
+//! Reads and writes etcd keys, using either the JSON gateway of the v3 API or the v2 API.
 //!
-//! Sources: "Why gRPC gateway" in the documentation of etcd 3.6; `src/ekka_cluster_etcd.erl` of
-//! repository emqx/ekka for the calls of version 2. The tests run against etcd 3.4.
+//! Sources: "Why gRPC gateway" in the etcd 3.6 documentation; for the v2 calls,
+//! `src/ekka_cluster_etcd.erl` in the emqx/ekka repository. The tests run against etcd 3.4.
 
 use std::time::Duration;
 
@@ -16,29 +16,31 @@ use super::Etcd;
 use crate::cli::client::part;
 use crate::discovery::fetch::{Answer, Origin, Question, ask};
 
-/// Shortest time between two logins.
+/// Minimum interval between attempts to log in to etcd.
 const LOGIN_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a key stays in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lifetime {
-    /// Until this node has been silent for `cluster.etcd.node_ttl`.
+    /// The key expires if this node does not refresh it within `cluster.etcd.node_ttl`.
     Lease,
     Ever,
 }
 
-/// The keys in one etcd cluster, as one node uses them. Errors are texts for an operator.
+/// A node's client for reading and writing keys in an etcd cluster. Errors are returned as messages
+/// meant for an operator.
 pub(super) struct Keys<'a> {
     etcd: &'a Etcd,
-    /// Counts the changes of the server. The remainder chooses the server in the list.
+    /// A counter that is incremented each time the client fails over to the next etcd server. The
+    /// client currently uses the server at index `turn % servers.len()`.
     turn: usize,
-    /// Version 3: the token of the login.
+    /// The authentication token from the last login (etcd API v3 only).
     token: Option<String>,
-    /// Version 3: the earliest time for the next login.
+    /// The earliest time at which the next login attempt is allowed (etcd API v3 only).
     login_at: Instant,
-    /// Version 3: the id of this node's lease.
+    /// The id of the etcd lease to which this node attaches its keys (etcd API v3 only).
     lease: Option<String>,
-    /// Version 3: the value that this node has written under its lease, and its key.
+    /// The key-value pair that this node has written under its current lease (etcd API v3 only).
     held: Option<(String, String)>,
 }
 
@@ -51,18 +53,19 @@ impl<'a> Keys<'a> {
         &self.etcd.servers[self.turn % self.etcd.servers.len()]
     }
 
-    /// Turns to the next server of the list.
+    /// Switches to the next etcd server in the list.
     pub(super) fn change_server(&mut self) {
         self.turn += 1;
     }
 
-    /// Renews this node's lease, and makes sure that `key` has this value as long as the lease.
+    /// Renews this node's etcd lease, and ensures that `key` is set to `value` until the lease
+    /// expires.
     pub(super) async fn hold(&mut self, key: &str, value: &str) -> Result<(), String> {
         if self.etcd.is_v2 {
             return self.put(key, value, Lifetime::Lease).await;
         }
         if let Some(lease) = self.lease.clone() {
-            // The answer about a lease that has ended has no TTL.
+            // If the lease has expired, etcd's keep-alive response has no TTL field.
             let answer = self.v3("lease/keepalive", &json!({"ID": lease})).await?;
             if !answer["result"].is_object() {
                 return Err("the lease was not renewed".to_owned());
@@ -75,7 +78,8 @@ impl<'a> Keys<'a> {
             let id = granted["ID"].as_str().ok_or("this is no etcd: it grants no lease")?;
             (self.lease, self.held) = (Some(id.to_owned()), None);
         }
-        // Each write makes etcd's history longer, so a key that is right is only read.
+        // Every write adds to etcd's revision history, so read the key first and skip the write if
+        // the value is already correct.
         let wanted = Some((key.to_owned(), value.to_owned()));
         if self.held != wanted || self.claim(key, value).await? != value {
             self.put(key, value, Lifetime::Lease).await?;
@@ -99,7 +103,9 @@ impl<'a> Keys<'a> {
         self.v3("kv/put", &put).await.map(drop)
     }
 
-    /// Creates a key under this node's lease if the key is absent. Returns the value of the key.
+    /// Creates a key if it does not exist yet, and attaches the new key to this node's etcd lease.
+    /// Returns `value` if the key was created, or the existing value if the key was already
+    /// present.
     pub(super) async fn claim(&mut self, key: &str, value: &str) -> Result<String, String> {
         if self.etcd.is_v2 {
             return self.claim_v2(key, value).await;
@@ -120,7 +126,7 @@ impl<'a> Keys<'a> {
         Ok(values(&answer["responses"][0]["response_range"]).pop().unwrap_or_default())
     }
 
-    /// Version 2 has no leases, so the owner of a key renews it by writing it again.
+    /// The etcd v2 API has no leases, so a key's owner keeps the key alive by rewriting it.
     async fn claim_v2(&self, key: &str, value: &str) -> Result<String, String> {
         let found = self.v2(Method::GET, key, None).await?;
         let condition = match found.status {
@@ -138,7 +144,7 @@ impl<'a> Keys<'a> {
         Ok(answer.success()?["node"]["value"].as_str().unwrap_or_default().to_owned())
     }
 
-    /// Returns the values of the keys in a folder, whose name ends with a slash.
+    /// Returns the values of all keys under the prefix `folder`. The prefix must end with a slash.
     pub(super) async fn list(&mut self, folder: &str) -> Result<Vec<String>, String> {
         if self.etcd.is_v2 {
             let answer = self.v2(Method::GET, folder, None).await?;
@@ -149,7 +155,8 @@ impl<'a> Keys<'a> {
             let all = answer["node"]["nodes"].as_array().into_iter().flatten();
             return Ok(all.filter_map(|one| Some(one["value"].as_str()?.to_owned())).collect());
         }
-        // The character after the slash ends the range, so that no key of another folder is in it.
+        // In ASCII, `0` directly follows `/`, so replacing the trailing slash with `0` gives a
+        // range that covers exactly the keys with this prefix.
         let end = format!("{}0", folder.trim_end_matches('/'));
         let (key, end) = (STANDARD.encode(folder), STANDARD.encode(end));
         let range = json!({"key": key, "range_end": end, "limit": ADDRESSES_MAX});
@@ -174,7 +181,8 @@ impl<'a> Keys<'a> {
         }
     }
 
-    /// Calls version 3 of the API. Logs in if there is no token, or if etcd refuses the token.
+    /// Sends a request to the etcd v3 API. If credentials are configured, the function first
+    /// authenticates to get a token. It authenticates again if etcd rejects the token.
     async fn v3(&mut self, call: &str, body: &Value) -> Result<Value, String> {
         let Some((name, password)) = &self.etcd.login else {
             return self.post(call, body).await?.success();
@@ -185,7 +193,7 @@ impl<'a> Keys<'a> {
                 Err(_) => self.token = None,
             }
         }
-        // Checking a password is expensive for etcd, so a node that fails must not try too often.
+        // Checking a password is expensive for etcd, so limit the rate of login attempts.
         tokio::time::sleep_until(self.login_at).await;
         self.login_at = Instant::now() + LOGIN_EVERY;
         let login = json!({"name": name, "password": password.as_str()});
@@ -229,7 +237,8 @@ impl<'a> Keys<'a> {
     }
 }
 
-/// Returns the values in the answer to a range request. etcd leaves out an empty value.
+/// Returns the values in etcd's response to a range request. A missing value is read as an empty
+/// string, because etcd omits empty values.
 fn values(answer: &Value) -> Vec<String> {
     let text = |one: &Value| {
         let bytes = STANDARD.decode(one["value"].as_str().unwrap_or_default()).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Writes the requests and answers of the API into the manual. Each example is followed by the
-//! meaning of its fields.
+//! Generates the example API requests and responses for the manual. Each example is followed by a
+//! table that explains its fields.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -15,9 +15,10 @@ use super::fields::Types;
 use super::title;
 use super::tree::Tree;
 
-/// Fields whose meaning the manual page explains only at their first occurrence.
+/// The manual explains these common fields once, and omits them from the table below each example.
 const EXPLAINED: [&str; 3] = ["createdAt", "updatedAt", "totalCount"];
-/// Fields that only contain an object or a list of objects, and need no explanation.
+/// The manual's field tables omit these JSON fields, because each one merely wraps an object or a
+/// list of objects.
 const WRAPPERS: [&str; 16] = [
     "apiKey",
     "application",
@@ -37,10 +38,11 @@ const WRAPPERS: [&str; 16] = [
     "user",
 ];
 
-/// Maximum length of an example inside a line of text, in characters.
+/// An example is shown inline if it is at most this many characters long. Longer examples get a
+/// code block.
 const SHORT: usize = 64;
 
-/// An example of a JSON body, with the requests to which it belongs.
+/// An example JSON body, together with the routes that use it.
 struct Body {
     titles: Vec<String>,
     verb: &'static str,
@@ -48,12 +50,13 @@ struct Body {
     fields: String,
 }
 
-/// The request bodies and answer bodies of one group of routes.
+/// The example request and response bodies for one group of routes.
 pub(super) struct Bodies<'t> {
     types: &'t Types,
     described: &'t Described,
     all: Vec<Body>,
-    /// Names and meanings of the fields that the group has already explained.
+    /// Names and descriptions of the fields that have already been explained in this section of the
+    /// manual.
     known: BTreeSet<(String, String)>,
 }
 
@@ -62,15 +65,15 @@ impl<'t> Bodies<'t> {
         Self { types, described, all: Vec::new(), known: BTreeSet::new() }
     }
 
-    /// Adds an example of a route's request body.
+    /// Adds an example request body for an HTTP route.
     pub(super) fn add_request(&mut self, route: &Route) {
         let Some(schema) = self.described.request(route) else { return };
         let sample = self.described.sample(schema);
         if sample == json!({}) {
             return;
         }
-        // The request that changes an object has the same example as the request that creates it.
-        // The request that creates an object has the same path without the last part.
+        // If this path has no example body, use the example for its parent path. For instance,
+        // `PUT /api/devices/{devEui}` shares the example body of `POST /api/devices`.
         let above = route.path.rsplit_once('/').map_or("", |(path, _)| path);
         let mut all = REQUESTS.iter().chain(&MEMBERS);
         let example = all.clone().find(|(path, _)| *path == route.path);
@@ -87,7 +90,7 @@ impl<'t> Bodies<'t> {
         self.add(title, "takes", Tree::of_text(&compact(text)), &sample);
     }
 
-    /// Adds an example of a route's answer.
+    /// Adds an example response body for an HTTP route.
     pub(super) fn add_answer(&mut self, route: &Route) {
         let schema = self.described.answer(route);
         let sample = self.described.sample(schema);
@@ -119,7 +122,8 @@ impl<'t> Bodies<'t> {
         self.all.push(Body { titles: vec![title], verb, example, fields });
     }
 
-    /// Adds a table row for each field that the table does not explain yet.
+    /// Appends a Markdown table row to `rows` for each field in the JSON `value`. Skips fields that
+    /// are already explained earlier in the same section of the manual.
     fn explain(&mut self, value: &Value, before: &str, rows: &mut String) {
         let object = match value {
             Value::Array(items) => {
@@ -140,8 +144,10 @@ impl<'t> Bodies<'t> {
         }
     }
 
-    /// Returns whether the table needs a row for a field. A field that the manual has already
-    /// explained gets another row only if its new explanation is different and long.
+    /// Returns whether a field should be explained in the table below the current example. A field
+    /// that was explained earlier is normally skipped. The manual explains a field again only if
+    /// the field has a new description. A new description of only a few words is not enough to
+    /// justify listing the field again.
     fn is_news(&mut self, place: &str, meaning: &str) -> bool {
         const FEW_WORDS: usize = 26;
         let is_known = self.known.iter().any(|(known, _)| known == place);
@@ -149,7 +155,7 @@ impl<'t> Bodies<'t> {
         is_new && !(is_known && meaning.len() < FEW_WORDS)
     }
 
-    /// Returns the name, the kind and the meaning of each field.
+    /// Returns the name, data type and description of each field.
     fn meanings(&self, object: &Map<String, Value>) -> Vec<(String, String, String)> {
         let names: Vec<_> = object.keys().map(String::as_str).collect();
         if let Some(fields) = self.types.of(&names) {
@@ -192,7 +198,7 @@ impl<'t> Bodies<'t> {
     }
 }
 
-/// Removes the spaces outside of JSON strings.
+/// Removes all whitespace outside of JSON strings.
 fn compact(text: &str) -> String {
     let mut inside = false;
     let kept = text.chars().filter(|letter| {
@@ -202,9 +208,13 @@ fn compact(text: &str) -> String {
     kept.collect()
 }
 
-/// Replaces the empty fields of a sample by realistic values.
+/// Replaces the placeholders in a generated response body with realistic values.
 ///
-/// * `of`: name of the surrounding field, or of the group to which the route belongs.
+/// * `of`: a name for the object in `value`. Each field is looked up in `ANSWERS` first as
+///   `{of}.{field}`, and then by the plain field name. A nested object is named after the JSON
+///   field that contains it, unless that field is one of the `WRAPPERS`. The top-level object of a
+///   response is named after the route's OpenAPI tag. For example, the `name` field of an object
+///   called `devices` is looked up as `"devices.name"` and then as `"name"`.
 fn fill(value: &mut Value, of: &str) {
     match value {
         Value::Object(fields) if fields.contains_key("topic") && fields.contains_key("body") => {

@@ -1,5 +1,5 @@
-//! Makes example events for the manual. The devices are invented, but the node's own code formats
-//! the events.
+//! Generates example events for the manual. The events contain made-up data, and are formatted by
+//! the same code as real events.
 
 use std::sync::Arc;
 

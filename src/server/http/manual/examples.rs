@@ -1,8 +1,8 @@
 //! Contains realistic values for the examples in the manual. A test checks that every name in these
 //! tables exists in the API.
 
-/// Example bodies of requests, each after the path of its request. The bodies contain the fields
-/// that clients usually set.
+/// Example request bodies, as pairs of path and body. The example bodies contain the fields that
+/// clients usually set.
 pub(super) const REQUESTS: [(&str, &str); 18] = [
     ("/api/tenants", r#"{"tenant": {"name": "acme", "canHaveGateways": true}}"#),
     ("/api/tenants/{id}/users", r#"{"tenantUser": {"email": "anna", "isDeviceAdmin": true}}"#),
@@ -67,7 +67,7 @@ pub(super) const REQUESTS: [(&str, &str); 18] = [
     ("/api/v1/backup", r#"{"passphrase": "correct horse battery"}"#),
 ];
 
-/// Example bodies of the requests that change the membership of a cluster.
+/// Example bodies for the requests that change cluster membership.
 pub(super) const MEMBERS: [(&str, &str); 6] = [
     ("/api/v1/cluster/cookie/rotate", r#"{"until": "accept", "force": false}"#),
     ("/api/v1/cluster/join", r#"{"node": "n1@10.0.0.11"}"#),
@@ -77,8 +77,10 @@ pub(super) const MEMBERS: [(&str, &str); 6] = [
     ("/api/servers", r#"{"sname": "n2@10.0.0.12", "confirm": true}"#),
 ];
 
-/// Example values for fields in answers, each after the name of its field. The name of a group of
-/// routes can precede the field name, as in `node.data`.
+/// Example values for response fields, as pairs of field name and value. A name of the form
+/// `object.field` matches the field only inside the named object. For example, `node.data` matches
+/// the `data` field of a `node` object. The top-level object of a response is named after the
+/// route's OpenAPI tag, such as `node`.
 pub(super) const ANSWERS: &[(&str, &str)] = &[
     ("changes", r#"[{"field": "name", "from": "room-4", "to": "room-5"}]"#),
     ("cluster.event", r#""up""#),
@@ -216,7 +218,8 @@ pub(super) const ANSWERS: &[(&str, &str)] = &[
     ("verdict", r#""room-5: uplink 10 on port 2: 010203, heard by 1 gateway""#),
 ];
 
-/// The name, the kind and the meaning of fields that belong to no Rust type of the API.
+/// Some of the API's JSON fields are not declared in a Rust struct. This table gives their names,
+/// data types and descriptions.
 pub(super) const FIELDS: &[(&str, &str, &str)] = &[
     ("cookie", "text", "The new cookie. If absent, a begun rotation goes on, or one is drawn."),
     (

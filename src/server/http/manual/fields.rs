@@ -1,5 +1,6 @@
-//! Finds the meaning of the API's fields in the comments of its types. The manual takes the
-//! meanings directly from the source in `src/node/api/wire`, so that both always agree.
+//! Extracts the descriptions of API fields from the doc comments on the API types. The descriptions
+//! come directly from the source files in `src/node/api/wire`, so the manual always matches the
+//! code.
 
 use std::collections::BTreeMap;
 
@@ -13,22 +14,23 @@ pub(super) struct Field {
     pub(super) meaning: String,
     /// The type of the field in the Rust source, like `Option<u8>`.
     pub(super) rust: String,
-    /// Whether the field is missing in JSON when it is empty.
+    /// Whether the field is omitted from the JSON when it is empty.
     may_lack: bool,
-    /// Whether serde flattens the field, so that JSON contains its inner fields.
+    /// Whether serde flattens the field, so that its inner fields appear directly in the parent
+    /// JSON object.
     is_flat: bool,
 }
 
-/// All types of the API, with their fields and values.
+/// All API types: the structs with their fields, and the enums with their variants.
 #[derive(Debug, Default)]
 pub(super) struct Types {
     objects: BTreeMap<String, Vec<Field>>,
-    /// The values of each enum, with their comments.
+    /// The variants of each enum, with their doc comments.
     enums: BTreeMap<String, Vec<(String, String)>>,
 }
 
 impl Types {
-    /// Reads the source files that define the types of the API.
+    /// Parses the source files that define the API types.
     pub(super) fn read() -> Self {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/api/wire");
         let files = std::fs::read_dir(folder).expect("the types of the API");
@@ -86,7 +88,7 @@ impl Types {
         }
     }
 
-    /// Replaces flattened fields by their inner fields, as serde does.
+    /// Replaces each flattened field with its inner fields, as serde does.
     fn unfold(&mut self) {
         let inner = self.objects.clone();
         for fields in self.objects.values_mut() {
@@ -98,8 +100,8 @@ impl Types {
         }
     }
 
-    /// Finds the type of a JSON object by the names of its fields, and returns the fields of the
-    /// type.
+    /// Identifies the Rust struct behind a JSON object by comparing field names. Returns the
+    /// documentation for the struct's fields.
     pub(super) fn of(&self, names: &[&str]) -> Option<&[Field]> {
         let fits = |fields: &&Vec<Field>| {
             let has = |name: &&str| fields.iter().any(|field| field.name == **name);
@@ -110,7 +112,7 @@ impl Types {
         found.map(Vec::as_slice)
     }
 
-    /// Replaces the Rust names of fields in a comment by their names in JSON: `is_admin` becomes
+    /// Replaces Rust field names in a doc comment with their JSON names: `is_admin` becomes
     /// `isAdmin`.
     pub(super) fn in_json(&self, comment: &str) -> String {
         let mut parts: Vec<_> = comment.split('`').map(str::to_owned).collect();
@@ -123,8 +125,8 @@ impl Types {
         parts.join("`")
     }
 
-    /// Returns the kind of a field in words for people. If the field has only a few values, also
-    /// returns their meaning.
+    /// Describes a field's data type in plain words. For an enum, the second returned string lists
+    /// the variants and their meanings. For any other type, the second string is empty.
     pub(super) fn kind(&self, rust: &str) -> (String, String) {
         let inner = |begin: &str| rust.strip_prefix(begin)?.strip_suffix('>');
         if let Some(inner) = inner("Option<") {
@@ -158,7 +160,7 @@ impl Types {
     }
 }
 
-/// Returns the name of an enum value as serde writes it.
+/// Returns the name of an enum variant as serde serializes it.
 fn spelled(name: &str, attributes: &str) -> String {
     let mut snake = String::new();
     for letter in name.chars() {

@@ -1,5 +1,5 @@
-//! Generates `docs/api*.md` and `docs/mqtt.md` from the route table, the types of the API, and the
-//! events that the node itself formats.
+//! Generates `docs/api*.md` and `docs/mqtt.md`. These pages are built from the table of HTTP
+//! routes, the API types, and example events.
 
 mod bodies;
 mod events;
@@ -32,8 +32,8 @@ fn title(route: &Route) -> String {
     format!("`{} {}`", route.verb.name().to_uppercase(), route.path)
 }
 
-/// Returns the text about some routes: a table of the routes, their bodies, and the meaning of the
-/// fields.
+/// Generates the manual section for a group of routes. The section has a table of the routes,
+/// example bodies, and field descriptions.
 fn group(routes: &[&Route], types: &Types, described: &Described) -> String {
     let mut text = "| Request | What it does | Query |\n|---|---|---|\n".to_owned();
     for route in routes {

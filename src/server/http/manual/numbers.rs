@@ -1,5 +1,5 @@
-//! Lists the errors and metrics for the manual. The names come from the code that produces the
-//! errors and metrics.
+//! Generates the manual's tables of errors and metrics. Error codes and metric names are taken from
+//! the production code rather than listed by hand.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -15,7 +15,7 @@ use node::{CallId, Config, Effect, Input, Node};
 
 use super::super::count::Counts;
 
-/// Errors of the web layer: HTTP status, error code, and reason.
+/// Errors that the web layer itself returns, as tuples of HTTP status, error code and meaning.
 const WEB: [(u16, u8, &str); 5] = [
     (404, 5, "There is no such path."),
     (405, 12, "The path has other methods."),
@@ -56,7 +56,7 @@ pub(super) fn errors() -> String {
     table
 }
 
-/// Returns the metrics of a new node.
+/// Returns the metrics of a freshly created node.
 fn of_node() -> Vec<Metric> {
     let id = NodeId(1);
     let config = Config {
@@ -85,14 +85,14 @@ fn of_node() -> Vec<Metric> {
     answer.expect("a node tells its numbers at any time")
 }
 
-/// Returns the answer of a new node to `/metrics`.
+/// Returns the text that a freshly created node serves at `/metrics`.
 fn text() -> String {
     let mut metrics = of_node();
     metrics.extend(Figures::default().metrics());
     Counts::default().text(&metrics)
 }
 
-/// Returns a table with the name, the kind and the meaning of each metric from `/metrics`.
+/// Returns a table with the name, type and description of each metric served at `/metrics`.
 pub(super) fn metrics() -> String {
     let text = text();
     let mut table = "| Name | Kind | Meaning |\n|---|---|---|\n".to_owned();
@@ -108,8 +108,8 @@ pub(super) fn metrics() -> String {
     table
 }
 
-/// Names of the metrics in the first release. The names and kinds of released metrics must never
-/// change.
+/// Names of the metrics that shipped in Tern's first release. The name and type of a released
+/// metric must never change.
 const RELEASED: [&str; 13] = [
     "tern_downlinks_total",
     "tern_events_total",
@@ -138,8 +138,8 @@ fn metrics_keep_their_names_and_follow_the_rules_of_prometheus() {
     }
     for (name, kind) in &kinds {
         assert_eq!(*kind == "counter", name.ends_with("_total"), "{name} is a {kind}");
-        // A metric must not have the name of a counter without `_total`, because OpenMetrics and
-        // OpenTelemetry use this name for the counter.
+        // OpenMetrics and OpenTelemetry shorten the counter name `x_total` to `x`. Check that the
+        // shortened name does not collide with another metric.
         let counter = format!("{name}_total");
         assert!(!kinds.contains_key(counter.as_str()), "{name} and {counter}");
     }

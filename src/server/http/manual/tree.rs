@@ -1,24 +1,26 @@
-//! Formats JSON for people. The fields keep their order, and a value stays on one line if it fits.
+//! Pretty-prints JSON for the manual. The printer preserves the order of fields, and keeps a value
+//! on one line if it fits.
 
 use serde_json::Value;
 
-/// Longest line of a formatted example, in characters.
+/// Maximum line length of a formatted example, in characters.
 const COLUMNS: usize = 96;
 
-/// A list or object: opening bracket, parts with their labels, closing bracket.
+/// A JSON array or object, split into its opening bracket, its items and its closing bracket. Each
+/// item has a prefix, which holds the field name in an object and is empty in an array.
 type Parts<'t> = (char, Vec<(String, &'t Tree)>, char);
 
-/// A JSON value that keeps the order of its fields.
+/// A JSON value that preserves the order of its fields.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Tree {
-    /// The JSON text of a value that is neither a list nor an object.
+    /// The JSON text of a scalar value.
     Leaf(String),
     List(Vec<Self>),
     Object(Vec<(String, Self)>),
 }
 
 impl Tree {
-    /// Reads a compact JSON text, as serde writes it.
+    /// Parses compact JSON without whitespace, in the form that serde writes.
     pub(super) fn of_text(text: &str) -> Self {
         let mut rest = text;
         let tree = Self::read(&mut rest);
@@ -26,7 +28,8 @@ impl Tree {
         tree
     }
 
-    /// Converts a JSON value into a tree. The function `order` sorts the fields of each object.
+    /// Converts a `serde_json` value into a `Tree`. The `order` callback sorts the fields of each
+    /// object.
     pub(super) fn of_value(value: &Value, order: &impl Fn(&mut Vec<(String, Self)>)) -> Self {
         match value {
             Value::Array(items) => {
@@ -73,7 +76,7 @@ impl Tree {
         Self::Leaf(leaf(rest))
     }
 
-    /// Returns the value as text on one line.
+    /// Formats the value on a single line.
     fn line(&self) -> String {
         let joined = |parts: Vec<String>| parts.join(", ");
         match self {
@@ -109,7 +112,8 @@ impl Tree {
         }
     }
 
-    /// Appends the value to a text. Each line contains as many parts as fit.
+    /// Appends the formatted value to `text`. Each line holds as many array elements or object
+    /// fields as will fit.
     fn write(&self, text: &mut String, depth: usize) {
         let column = |text: &String| text.chars().rev().take_while(|one| *one != '\n').count();
         let line = self.line();
@@ -120,8 +124,10 @@ impl Tree {
         let heads: Vec<_> =
             first.iter().map(|(name, value)| name.clone() + &value.line()).collect();
         let head = heads.join(", ");
-        // If the last part is long and at most one short part precedes it, begin the last part on
-        // the current line.
+        // If the last value is an array or object, put its opening bracket on the current line, as
+        // in `{"total": 1, "result": [`. This avoids one level of indentation. This compact layout
+        // is used only if the enclosing array or object has at most two elements. If there are two
+        // elements, the first must end in the left half of the line.
         if first.len() < 2 && last.1.parts().is_some() && column(text) + head.len() < COLUMNS / 2 {
             let comma = if first.is_empty() { "" } else { ", " };
             text.push_str(&format!("{head}{comma}{}", last.0));
@@ -143,8 +149,8 @@ impl Tree {
     }
 }
 
-/// Reports whether the list or object ends here. If another element follows, skips the comma before
-/// it.
+/// Returns whether `rest` starts with the closing bracket of the current array or object. This
+/// function consumes the closing bracket, or the comma before the next element.
 fn next_is(rest: &mut &str, end: &str) -> bool {
     if let Some(behind) = rest.strip_prefix(end) {
         *rest = behind;
@@ -154,7 +160,7 @@ fn next_is(rest: &mut &str, end: &str) -> bool {
     false
 }
 
-/// Reads a string, a number, or one of the words `true`, `false` and `null`.
+/// Parses a JSON string, a number, or one of the literals `true`, `false` and `null`.
 fn leaf(rest: &mut &str) -> String {
     let mut escaped = false;
     let ends_text = |(at, letter): &(usize, char)| {

@@ -1,5 +1,5 @@
-//! Tests the sending of events over a WebSocket with the client of another library on the loopback
-//! interface.
+//! Tests event streaming over a WebSocket. The tests connect over loopback, using a third-party
+//! WebSocket client.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,7 +15,8 @@ use super::*;
 use crate::handle::NodeHandle;
 use crate::http::{HttpServer, HttpSettings};
 
-/// A simulated node whose event log has the rows `1..=last`, each with a body of `bytes` bytes.
+/// The event log of a mock node. The events are numbered from 1 to `last`, and `bytes` is the size
+/// of each event's body.
 #[derive(Default)]
 struct Log {
     last: AtomicU64,
@@ -149,7 +150,7 @@ async fn whoever_may_not_read_gets_an_ordinary_refusal() {
         Err(Error::Http(answer)) => assert_eq!(answer.status(), 401),
         other => panic!("{other:?}"),
     }
-    // A node that is still catching up accepts the client and sends the events later.
+    // A node accepts the client even while the node is catching up. Only the events are delayed.
     log.catching_up.store(true, Ordering::Relaxed);
     assert!(connect(&http, "?after=0", "good").await.is_ok());
 }
@@ -186,7 +187,8 @@ async fn a_client_stays_connected_when_a_long_flow_of_events_pauses() {
     let (log, ping_every) = (Arc::new(Log::default()), Duration::from_millis(500));
     let http = pinging_server(&log, ping_every).await;
     let mut client = connect(&http, "?after=0", "good").await.unwrap();
-    // The server sends no pings while events flow, so the client has no reason to send anything.
+    // The client sends nothing but replies to pings. During this loop, events keep flowing, so the
+    // client has no pings to answer and stays silent.
     let since = Instant::now();
     while since.elapsed() < ping_every * (PINGS_UNANSWERED_MAX + 1) {
         let wanted = log.last.fetch_add(1, Ordering::Relaxed) + 1;
