@@ -1,22 +1,22 @@
 //! The simulator runs complete Tern nodes on simulated machines in a simulated network. The same
-//! seed always gives the same simulation, with the same failures.
+//! seed always produces the same simulation, with the same failures.
 //!
-//! * The crate `room` simulates the network, the disks, the clocks and the random generators of the
-//!   nodes.
+//! * The crate `room` simulates the nodes' environment: the network, disks, clocks and random
+//!   number generators.
 //! * The crate `scenario` reads scenario files. The module [`plan`] uses the seed to choose the
 //!   faults of a simulation. The module [`partition`] computes which network links a partition
 //!   cuts.
-//! * The module [`oracle`] defines the facts that the simulator records. The module [`invariants`]
-//!   checks these facts, and the module [`marks`] counts rare situations.
-//! * The module [`history`] checks that the answers of the API are linearizable.
+//! * The module [`oracle`] defines the events (`Fact` values) that the simulator records. The
+//!   module [`invariants`] checks the recorded events against the server's guarantees. The module
+//!   [`marks`] counts how often a simulation reaches hard-to-trigger situations.
+//! * The module [`history`] checks that the API's responses are linearizable.
 //! * The module [`world`] runs one simulation with nodes, gateways, devices, clients, an operator
 //!   and faults.
 //! * The module [`picture`] draws a simulation as an HTML page.
-//! * The module [`cli`] contains the command `cargo sim`. The command `cargo sim` runs simulations,
-//!   compares two simulations with the same seed, and tests whether the checkers find bugs that
-//!   were planted in the nodes.
+//! * The module [`cli`] contains the command `cargo sim`. `cargo sim` runs simulations and can
+//!   compare two runs of the same seed. It also tests the checkers by planting bugs in the nodes.
 //!
-//! The command `cargo sim scenarios/first_light.toml --seed 7` runs a first simulation.
+//! To get started, run `cargo sim scenarios/first_light.toml --seed 7`.
 
 #[cfg(not(madsim))]
 compile_error!(

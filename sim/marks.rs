@@ -1,11 +1,13 @@
-//! Counts how often simulations reach rare situations, which are called marks. A checker proves
-//! little if the situation that it checks never occurs.
+//! Measures test coverage by counting how often simulations reach certain rare situations, such as
+//! a torn disk write. The enum `Mark` lists these edge cases and gives each one a name. An
+//! invariant checker proves little if the situation that it checks never occurs.
 //!
-//! The function [`Marks::observe`] finds rare situations in the facts of a simulation, and
-//! [`Marks::metrics`] finds them in the metrics of the nodes. The simulated world counts all other
-//! rare situations with the macro [`sometimes!`]. A scenario can list the rare situations that must
-//! occur in each of its simulations. Every rare situation must occur at least once in all long
-//! simulations together.
+//! [`Marks::observe`] detects edge cases, such as a counter rollover, in the simulation's events.
+//! [`Marks::metrics`] detects the edge cases that show up in the nodes' metrics. Some situations
+//! appear in neither the events nor the metrics, so the simulation code reports them directly with
+//! the [`sometimes!`] macro. A scenario can list the edge cases that it is designed to trigger.
+//! Every run of a scenario must then trigger all the edge cases that the scenario lists. Together,
+//! the long simulation runs must trigger every tracked edge case at least once.
 
 mod waited;
 
@@ -19,8 +21,8 @@ use store::Command;
 use crate::oracle::{Answer, Fact, Reading, Seen};
 use waited::Waited;
 
-/// Counts one more occurrence of a rare situation if the condition is true. The macro `sometimes!`
-/// always evaluates its condition.
+/// Records one occurrence of a rare situation (a `Mark`) if the condition is true. The macro
+/// `sometimes!` always evaluates its condition.
 #[macro_export]
 macro_rules! sometimes {
     ($record:expr, $mark:expr, $condition:expr) => {
@@ -32,33 +34,33 @@ macro_rules! sometimes {
 
 macro_rules! marks {
     ($($variant:ident $name:literal $(=> $metric:literal $reason:literal)? : $told:literal;)*) => {
-        /// A rare situation that long simulations must reach at least once.
+        /// An edge case that the simulator counts to measure test coverage. Together, the long
+        /// simulation runs must trigger every tracked edge case at least once.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Mark {
             $(#[doc = $told] $variant,)*
         }
 
         impl Mark {
-            /// All rare situations that the simulator counts.
+            /// All the edge cases that the simulator tracks.
             pub const ALL: &[Self] = &[$(Self::$variant,)*];
 
-            /// Returns the name of this rare situation in scenario files and tables.
+            /// Returns the name under which this edge case appears in scenario files and tables.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)*
                 }
             }
 
-            /// Returns a description of this rare situation.
+            /// Returns a short, human-readable description of this edge case.
             pub const fn told(self) -> &'static str {
                 match self {
                     $(Self::$variant => $told,)*
                 }
             }
 
-            /// Returns the node metric that counts this rare situation, and the value of the
-            /// metric's label `reason`. The result is `None` if no node metric counts this rare
-            /// situation.
+            /// Returns the name and `reason` label of the metric that corresponds to this variant.
+            /// Returns `None` if there is no corresponding metric.
             const fn metric(self) -> Option<(&'static str, &'static str)> {
                 match self {
                     $(Self::$variant => marks!(@metric $($metric $reason)?),)*
@@ -141,17 +143,17 @@ marks! {
 }
 
 impl Mark {
-    /// Finds a rare situation by its name.
+    /// Returns the variant with the given name, if there is one.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|mark| mark.name() == name)
     }
 }
 
-/// For this time after a node's request to a gateway, a downlink counts as not yet transmitted.
+/// A downlink is considered pending for this long after a node has asked a gateway to transmit it.
 const UNDER_WAY: Duration = Duration::from_secs(2);
 
-/// Counts how often each rare situation occurs in one simulation. Some rare situations can be
-/// recognised only with earlier facts, which this type also stores.
+/// Counts how often each rare situation (`Mark`) occurs during one simulation. This struct also
+/// remembers earlier events, so that it can detect sequences of events.
 #[derive(Debug, Default)]
 pub struct Marks {
     counts: BTreeMap<Mark, u64>,
@@ -162,22 +164,21 @@ pub struct Marks {
     handed: BTreeMap<GatewayEui, Duration>,
     sent: BTreeMap<(DevEui, u32), GatewayEui>,
     starts: BTreeSet<String>,
-    /// Devices that have lost their frame counters in a restart. A device is removed from this list
-    /// when the server accepts a lower frame counter from the device.
+    /// The devices that have lost their frame counters in a reboot. A device leaves this set when
+    /// the server accepts one of its uplinks with a lower frame counter than before.
     forgot: BTreeSet<DevEui>,
-    /// The value of each node metric when the simulator last read it, by node process and by rare
-    /// situation.
+    /// The last value read from each metric, stored separately for each node process.
     seen: BTreeMap<(String, Mark), f64>,
     waited: Waited,
 }
 
 impl Marks {
-    /// Counts one more occurrence of a rare situation.
+    /// Increments the test coverage count for `mark`.
     pub fn hit(&mut self, mark: Mark) {
         *self.counts.entry(mark).or_default() += 1;
     }
 
-    /// Returns how often each rare situation has occurred in the simulation.
+    /// Returns how many times the simulation has hit each edge case.
     pub fn counts(&self) -> &BTreeMap<Mark, u64> {
         &self.counts
     }
@@ -188,8 +189,11 @@ impl Marks {
         }
     }
 
-    /// Counts the rare situations that are visible in a node's metrics. The argument `boot`
-    /// identifies the process of the node, because the metrics of a new process begin at zero.
+    /// Updates the coverage counts from a node's metrics. The nodes count some edge cases in their
+    /// own metrics. If the metric for an edge case has increased since the previous call, this
+    /// method counts one occurrence of that edge case. `boot` is an identifier that changes
+    /// whenever the node restarts. Metrics reset to zero when a node restarts, so only values from
+    /// the same process can be compared.
     pub fn metrics(&mut self, boot: &str, metrics: &[Metric]) {
         for &mark in Mark::ALL {
             let Some((name, reason)) = mark.metric() else { continue };
@@ -205,7 +209,7 @@ impl Marks {
         }
     }
 
-    /// Counts the rare situations that are visible in the next fact of the simulation.
+    /// Checks a simulation event for edge cases, and updates the test coverage counts.
     #[expect(clippy::wildcard_enum_match_arm, reason = "most facts are no marks")]
     pub fn observe(&mut self, seen: &Seen) {
         self.waited.observe(&seen.fact).into_iter().for_each(|mark| self.hit(mark));
@@ -271,9 +275,9 @@ impl Marks {
     fn heard(&mut self, at: Duration, gateway: GatewayEui, tmst: u32) {
         self.heard.insert((gateway, tmst), at);
         let last = self.last_tmst.insert(gateway, tmst);
-        // The counter of a gateway has wrapped if its value falls by more than half of its range.
-        // If the value falls by at most half of its range, it comes from another gateway with the
-        // same EUI.
+        // If a gateway's 32-bit microsecond timestamp drops by more than half of its range, the
+        // timestamp has wrapped around. A smaller drop is not counted as a wraparound. Timestamps
+        // can also go back when two gateways share an EUI, because each gateway has its own clock.
         self.hit_if(
             Mark::TmstWrapped,
             last.is_some_and(|last| last > tmst && last - tmst > 1 << 31),

@@ -1,10 +1,11 @@
-//! Defines the facts that the simulator records during a simulation. A fact is an observation of
-//! the simulator itself, for example that a device has sent a frame.
+//! Defines the observations that the simulator records during a run. The simulator observes the
+//! nodes directly instead of trusting their reports.
 //!
 //! The simulator observes all radio frames, all datagrams to gateways, all messages to MQTT
 //! clients, and all log entries that nodes apply. The simulator knows the keys of the simulated
 //! devices, so it can decrypt every frame. The simulator records each observation as a [`Fact`].
-//! The checkers in [`crate::invariants`] examine these facts, and do not influence the simulation.
+//! The checkers in [`crate::invariants`] examine the recorded observations without influencing the
+//! simulation.
 
 mod frame;
 mod member;
@@ -26,8 +27,8 @@ pub use setting::{Permits, Setting};
 
 /// One uplink of a simulated device, with its decrypted content.
 ///
-/// Every uplink in a simulation has a different payload. The checkers can therefore distinguish two
-/// uplinks even if a device reuses its DevAddr and frame counter after a reset.
+/// Every uplink in a simulation has a different payload. Because payloads are unique, the checkers
+/// can tell two uplinks apart even if a device reuses its DevAddr and frame counter after a reset.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Reading {
     /// The device that sent the uplink.
@@ -42,8 +43,8 @@ pub struct Reading {
     pub payload: Bytes,
 }
 
-/// An event with which the server reports an accepted uplink. The server writes each event to its
-/// event log, and sends it to MQTT clients.
+/// The event that the server emits to report an accepted uplink. The server writes each event to
+/// its event log, and sends it to MQTT clients.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Event {
     /// The event's `deduplicationId`.
@@ -52,22 +53,24 @@ pub struct Event {
     pub reading: Reading,
 }
 
-/// The part of a downlink that a [`Ciphertext`] contains.
+/// Specifies which bytes of a downlink a [`Ciphertext`] holds: FRMPayload, FOpts or the whole
+/// frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Field {
-    /// The field FRMPayload, with the application's payload or with MAC commands.
+    /// The FRMPayload field, which carries the application payload or MAC commands.
     FrmPayload,
-    /// The field FOpts, with MAC commands. LoRaWAN 1.1 encrypts the field FOpts.
+    /// The FOpts field, which carries MAC commands. In LoRaWAN 1.1, the FOpts field is encrypted.
     FOpts,
-    /// The complete downlink frame. Two different downlinks must never have the same frame counter,
-    /// even if nothing in them is encrypted.
+    /// The complete downlink frame. Two different downlinks must never share a frame counter, even
+    /// if neither contains encrypted data.
     Frame,
 }
 
-/// Encrypted bytes in a downlink, and the AES key of the encryption.
+/// An encrypted part of a downlink, together with the AES key that was used to encrypt it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ciphertext {
-    /// The AES key of the encryption. The simulator knows the keys of all simulated devices.
+    /// The AES key that was used to encrypt the bytes. The simulator knows the keys of all
+    /// simulated devices.
     pub key: [u8; 16],
     /// The part of the downlink that contains the encrypted bytes.
     pub field: Field,
@@ -75,18 +78,18 @@ pub struct Ciphertext {
     pub bytes: Bytes,
 }
 
-/// A node's request to a gateway to send a frame (a PULL_RESP datagram).
+/// A PULL_RESP datagram, in which a node asks a gateway to transmit a frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transmission {
     /// The node that sends the PULL_RESP.
     pub node: String,
     /// The gateway that receives the PULL_RESP.
     pub gateway: GatewayEui,
-    /// The token of the PULL_RESP. The gateway repeats the token in its TX_ACK. Two nodes can use
+    /// The token of the PULL_RESP. The gateway echoes the token in its TX_ACK. Two nodes might use
     /// the same token for different requests.
     pub token: u16,
-    /// The value of the gateway's microsecond counter at which the gateway must send the frame;
-    /// `None` for an immediate transmission.
+    /// The time at which the gateway must transmit the frame, as a value of the gateway's
+    /// microsecond counter. `None` means that the frame is to be transmitted immediately.
     pub tmst: Option<u32>,
     /// Frequency of the transmission in hertz.
     pub frequency_hz: u32,
@@ -108,33 +111,33 @@ impl Transmission {
     }
 }
 
-/// The result of a request to a node, as the caller knows it.
+/// The outcome of a request to a node, from the caller's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Answer {
-    /// The node has confirmed that it has executed the caller's request.
+    /// The node has confirmed that it executed the request.
     Done,
-    /// The node has certainly not executed the caller's request.
+    /// The node definitely did not execute the request.
     Refused,
-    /// The caller has received no answer. The node might have executed the request, might execute
-    /// it later, or might never execute it.
+    /// The caller received no response. The node might have executed the request, might execute it
+    /// later, or might never execute it.
     Unknown,
 }
 
-/// The decision of a simulated device about a downlink that it has received.
+/// Whether a simulated device accepted or rejected a downlink that it received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Judgement {
     /// The device has accepted the downlink.
     Taken,
-    /// The device has refused the downlink because of its frame counter. The frame counter of the
-    /// downlink is not above the last accepted one, or is too far above it.
+    /// The device rejected the downlink because of the downlink's frame counter. The downlink's
+    /// frame counter is either no higher than the last accepted counter, or too far ahead of it.
     Counter,
-    /// The device has refused the downlink because the downlink is malformed, has a wrong MIC, or
-    /// is addressed to another device.
+    /// The device rejected the downlink because the frame is malformed, has an invalid MIC, or is
+    /// addressed to another device.
     Other,
 }
 
-/// An MQTT message that a client publishes or receives. The server's own events have the type
-/// [`Event`] instead.
+/// An MQTT message that a client publishes or receives. Events that the server itself publishes are
+/// represented by the [`Event`] type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
     /// The MQTT topic of the message.
@@ -145,7 +148,7 @@ pub struct Message {
     pub qos: u8,
     /// The RETAIN flag with which the message is published or delivered.
     pub retain: bool,
-    /// The DUP flag of the MQTT message, which marks a repeated delivery.
+    /// The MQTT message's DUP flag, which marks a redelivery.
     pub dup: bool,
 }
 
@@ -154,11 +157,12 @@ pub struct Message {
 pub enum Fact {
     /// The simulation begins.
     Begins(Setting),
-    /// A device has sent a data frame. Each repetition of a data frame is a separate fact.
+    /// A device has sent a data frame. The simulator records each retransmission of a data frame
+    /// separately.
     UplinkSent {
         /// The uplink that the device has sent.
         reading: Reading,
-        /// True if the uplink is confirmed, so that the device expects an acknowledgement.
+        /// True for a confirmed uplink, for which the device expects an acknowledgement.
         confirmed: bool,
     },
     /// A device has sent a join-request.
@@ -174,8 +178,8 @@ pub enum Fact {
     Rebooted {
         /// The device that was restarted.
         device: DevEui,
-        /// True if the restart has erased the device's DevNonces and, for an ABP device, its frame
-        /// counters.
+        /// True if the restart erased the device's DevNonce history. An ABP device that loses its
+        /// memory also loses its frame counters.
         memory_lost: bool,
     },
     /// A gateway has received a complete frame from a device.
@@ -188,18 +192,21 @@ pub enum Fact {
         device: DevEui,
         /// The uplink in the received frame; `None` for a join-request.
         reading: Option<Reading>,
-        /// True if the frame needs an answer: a confirmed uplink or a join-request.
+        /// True if the frame requires a response, which is the case for confirmed uplinks and
+        /// join-requests.
         wants_answer: bool,
-        /// True if a node can answer the device through this gateway. An answer needs a recent
-        /// PULL_DATA from the gateway, and working links between the gateway and the node.
+        /// True if a node is able to respond to the device through this gateway. To respond through
+        /// a gateway, a node needs a recent PULL_DATA from the gateway and a working network path
+        /// to it.
         live: bool,
     },
-    /// A PUSH_DATA datagram with a radio frame was sent to a node. The PUSH_DATA comes from a
-    /// gateway, or from an attacker who has forged it.
+    /// A PUSH_DATA datagram containing a radio frame was sent to a node. The PUSH_DATA was either
+    /// sent by a gateway or forged by an attacker.
     Pushed {
         /// The gateway EUI in the PUSH_DATA.
         gateway: GatewayEui,
-        /// The gateway's microsecond counter at the end of the frame, as the PUSH_DATA says.
+        /// The value of the gateway's microsecond counter at the end of the frame, according to the
+        /// PUSH_DATA.
         tmst: u32,
         /// Frequency of the frame in hertz, according to the PUSH_DATA.
         frequency_hz: u32,
@@ -215,9 +222,9 @@ pub enum Fact {
     },
     /// A node has sent a data downlink to a gateway.
     DownlinkHanded {
-        /// The request with which the node sent the downlink to the gateway.
+        /// The PULL_RESP that carried the downlink from the node to the gateway.
         how: Transmission,
-        /// The device whose keys verify the MIC of the downlink.
+        /// The destination device, which the simulator identifies by checking the MIC.
         device: DevEui,
         /// The DevAddr in the downlink.
         dev_addr: DevAddr,
@@ -227,13 +234,13 @@ pub enum Fact {
         ciphertexts: Vec<Ciphertext>,
         /// FPort and decrypted payload; `None` if the downlink has no application payload.
         payload: Option<(u8, Bytes)>,
-        /// The uplink that the downlink acknowledges with its ACK bit. The simulator finds the
-        /// acknowledged uplink by the transmission time of the downlink.
+        /// The uplink that the downlink acknowledges with its ACK bit. The simulator uses the
+        /// downlink's transmission time to work out which uplink is being acknowledged.
         acknowledges: Option<Reading>,
     },
     /// A node has sent a join-accept to a gateway.
     JoinAcceptHanded {
-        /// The request with which the node sent the join-accept to the gateway.
+        /// The PULL_RESP that carried the join-accept from the node to the gateway.
         how: Transmission,
         /// JoinEUI in the device's join-request.
         join_eui: JoinEui,
@@ -246,79 +253,84 @@ pub enum Fact {
         /// The complete PHYPayload of the join-accept.
         bytes: Bytes,
     },
-    /// A gateway has accepted or refused a node's request to send a downlink (PULL_RESP). The
-    /// simulator knows the gateway's decision even if the TX_ACK is lost.
+    /// A gateway has accepted or rejected a node's transmit request (PULL_RESP). The simulator
+    /// records the gateway's decision even if the TX_ACK is lost.
     Decided {
-        /// The PULL_RESP that the gateway has answered.
+        /// The PULL_RESP that the gateway accepted or rejected.
         order: Order,
         /// The status in the gateway's TX_ACK.
         status: TxStatus,
     },
-    /// The microsecond counter of a gateway has jumped. The gateway now sends downlinks at a wrong
-    /// time if a node requested them before the jump.
+    /// The microsecond counter of a gateway has jumped. Any downlink that was scheduled before the
+    /// gateway's counter jumped will be transmitted at the wrong time.
     CounterReset {
-        /// The gateway whose counter has jumped.
+        /// The gateway whose microsecond counter (`tmst`) has jumped.
         gateway: GatewayEui,
     },
-    /// A gateway now sends its PULL_DATA datagrams to another node. The gateway no longer receives
-    /// downlinks from the previous node. The new node can send downlinks to the gateway after the
-    /// next PULL_DATA has arrived.
+    /// A gateway has switched to a different node and now sends its PULL_DATA datagrams there.
+    /// After switching nodes, the gateway no longer receives downlinks from its old node. Downlinks
+    /// can reach the gateway again only after the new node has received a PULL_DATA from it.
     Hopped {
-        /// The gateway that now uses another node.
+        /// The gateway that has switched to a different node.
         gateway: GatewayEui,
     },
-    /// A device has accepted or refused a downlink that it received in a receive window.
+    /// A device has accepted or rejected a downlink that arrived in one of its receive windows.
     Judged {
         /// The device that received the downlink.
         device: DevEui,
         /// The complete PHYPayload of the downlink.
         phy_payload: Bytes,
-        /// The device's decision about the downlink.
+        /// Whether the device accepted or rejected the downlink.
         judgement: Judgement,
     },
-    /// A device has accepted a downlink with a payload from an application.
+    /// A device has accepted a downlink that carries an application payload.
     Arrived {
         /// The device that accepted the downlink.
         device: DevEui,
-        /// The application's payload in the downlink, which is unique in the simulation.
+        /// The downlink's application payload. No other downlink in the simulation has the same
+        /// payload.
         payload: Bytes,
     },
     /// The simulated operator or a simulated client is about to ask a node to queue a downlink.
     QueueAsked {
         /// The device that will receive the downlink.
         device: DevEui,
-        /// The application's payload in the downlink, which is unique in the simulation.
+        /// The downlink's application payload. No other downlink in the simulation has the same
+        /// payload.
         payload: Bytes,
         /// True if the device must acknowledge the downlink.
         confirmed: bool,
     },
-    /// A request to queue a downlink is over: the caller has an answer or has given up.
+    /// An attempt to enqueue a downlink has finished. The caller has either received a response or
+    /// given up.
     Queued {
-        /// The last node to which the caller has sent the request.
+        /// The node to which the caller most recently sent the request.
         node: String,
         /// The device that will receive the downlink.
         device: DevEui,
-        /// The application's payload in the downlink, which is unique in the simulation.
+        /// The downlink's application payload. No other downlink in the simulation has the same
+        /// payload.
         payload: Bytes,
         /// True if the device must acknowledge the downlink.
         confirmed: bool,
-        /// Simulated time at which the request began.
+        /// The simulated time at which the request was issued.
         since: Duration,
-        /// The result of the request to queue the downlink.
+        /// The outcome of the enqueue request.
         answer: Answer,
     },
-    /// A request to cancel a queued downlink is over: the caller has an answer or has given up.
+    /// An attempt to cancel a queued downlink has finished. The caller has either received a
+    /// response or given up.
     Cancelled {
         /// The device to which the downlink was addressed.
         device: DevEui,
         /// The application's payload in the downlink.
         payload: Bytes,
-        /// The result of the request to cancel the downlink. If the result is `Answer::Done`, the
-        /// node must not send the downlink.
+        /// The outcome of the cancellation request. If the cancellation succeeded (`Answer::Done`),
+        /// no node is allowed to send the downlink.
         answer: Answer,
     },
-    /// A node is writing an entry of the replicated log to its disk. The simulator records this
-    /// fact before the disk has stored the log entry.
+    /// A node is writing a Raft log entry to its disk. The simulator records this observation
+    /// before the disk write completes.
     Logged {
         /// The node that writes the log entry.
         node: String,
@@ -327,58 +339,59 @@ pub enum Fact {
         /// The proposals in the log entry. Each proposal contains one command.
         proposals: Vec<Proposal>,
     },
-    /// A node has changed its Raft data: its copy of the replicated log, its vote, or its state.
+    /// A node has changed its Raft log, its vote or the contents of its state machine.
     Raft {
         /// The node whose Raft data has changed.
         node: String,
-        /// The change in the node's Raft data.
+        /// Describes what the node did, such as casting a vote or applying a log entry.
         step: RaftStep,
     },
-    /// Something has changed about the members of the cluster.
+    /// The cluster's membership or the state of a member has changed.
     Members(MemberStep),
-    /// A node has stored an uplink that waits for the replicated log, or has applied the log's
-    /// decision about an uplink.
+    /// Reports a step in a node's handling of an uplink. For example, the node has buffered the
+    /// uplink on disk, lost it, or applied the log entry that accepts it. An uplink is buffered on
+    /// disk until the cluster commits it.
     Frame {
-        /// The node that has stored or accepted the uplink.
+        /// The node that buffered or accepted the uplink.
         node: String,
-        /// What has happened to the uplink.
+        /// Describes what happened to the uplink, for example that it was buffered or accepted.
         step: FrameStep,
     },
-    /// A node has applied a log entry that grants a range of downlink frame counters to the home of
-    /// a device. The home of a device is the node that assigns frame counters to the device's
-    /// downlinks.
+    /// A node has applied a Raft log entry that reserves a range of downlink frame counters. Only
+    /// one node is allowed to use the reserved counters in downlinks to the device.
     Granted {
-        /// The node that has applied the log entry.
+        /// The node that applied the Raft log entry. The node that owns the reserved frame counters
+        /// might be a different node.
         node: String,
         /// Index of the log entry.
         index: u64,
-        /// The device for whose downlinks the frame counters are granted.
+        /// The device that the reserved downlink frame counters belong to.
         device: DevEui,
         /// The DevAddr of the device's session.
         dev_addr: DevAddr,
-        /// The granted range of frame counters, and the node that is allowed to use it.
+        /// The reserved range of frame counters, and the node that owns the range.
         grant: Grant,
     },
-    /// A stranger's connection to a node has ended. A stranger is a simulated attacker who does not
-    /// know the cluster's cookie, and connects to the port for other nodes.
+    /// A simulated attacker's connection to a node has been closed. The attacker connects to the
+    /// port that nodes use to talk to each other, but does not know the cluster's shared secret.
     Knocked {
-        /// The node to which the stranger had connected.
+        /// The node that the attacker connected to.
         node: String,
-        /// Description of the data that the stranger sent.
+        /// A description of the data that the attacker sent.
         how: &'static str,
-        /// True if the stranger has sent an exact copy of bytes from a node of the cluster.
+        /// True if the attacker replayed an exact copy of bytes that a cluster node had sent.
         genuine: bool,
-        /// Number of bytes that the node has sent to the stranger.
+        /// The number of bytes that the node sent to the attacker.
         answered: usize,
     },
-    /// The disk of a node is slow, so that an fsync does not end before the time `until`.
+    /// A node's disk has stalled, which delays the completion of an fsync.
     Stalled {
         /// The node with the slow fsync.
         node: String,
-        /// Earliest simulated time at which the fsync ends.
+        /// The earliest simulated time at which the fsync can complete.
         until: Duration,
     },
-    /// A row of the server's event log reports that a device was activated.
+    /// The server has logged an event for the activation of a device.
     Activated {
         /// Sequence number of the row in the event log.
         index: u64,
@@ -395,8 +408,8 @@ pub enum Fact {
     Accepted {
         /// Sequence number of the row in the event log.
         index: u64,
-        /// Number of the device's session. The simulator counts the sessions of each device itself,
-        /// because the event log does not contain this number.
+        /// Identifies which of the device's sessions the uplink belongs to. The simulator numbers
+        /// each device's sessions itself, because the event log does not contain session numbers.
         session_epoch: u64,
         /// The event of the accepted uplink.
         event: Event,
@@ -408,8 +421,8 @@ pub enum Fact {
         /// The uplink event that the client has received.
         event: Event,
     },
-    /// The topic, QoS and DUP flag of an uplink event that an MQTT client has received. The
-    /// simulator records `DeliveredAs` after the [`Self::Delivered`] for the same event.
+    /// The topic, QoS and DUP flag of an uplink event that an MQTT client has received. This record
+    /// adds MQTT details to the preceding [`Self::Delivered`] record.
     DeliveredAs {
         /// The client that received the event.
         client: String,
@@ -419,14 +432,14 @@ pub enum Fact {
         topic: String,
         /// The QoS with which the event was delivered.
         qos: u8,
-        /// The DUP flag of the MQTT message, which marks a repeated delivery.
+        /// The MQTT message's DUP flag, which marks a redelivery.
         dup: bool,
     },
-    /// An MQTT client now uses a new user account, which has no MQTT session yet.
+    /// An MQTT client has switched to a new user account. The new account has no MQTT session yet.
     Account {
-        /// The client with the new account.
+        /// The MQTT client that now logs in as a different user.
         client: String,
-        /// The topic filter for all topics that the account is allowed to read.
+        /// The topics that the account is allowed to read, as an MQTT topic filter.
         sees: String,
     },
     /// An MQTT client has sent a CONNECT to a node.
@@ -454,13 +467,14 @@ pub enum Fact {
         /// The client whose connection has ended.
         client: String,
     },
-    /// A node has sent data over an old connection of an MQTT client that has a newer connection.
+    /// An MQTT client has reconnected, but still receives data on its old connection.
     Stale {
-        /// The client that has an old and a newer connection.
+        /// The name of the client that reconnected.
         client: String,
-        /// When the newer connection began.
+        /// When the client's new connection was established.
         since: Duration,
-        /// The message that arrived over the old connection; `None` for the answer to a ping.
+        /// The MQTT message that the node sent on the old connection. `None` if the packet was a
+        /// PINGRESP rather than a PUBLISH.
         message: Option<Message>,
     },
     /// An MQTT client has sent a SUBSCRIBE.
@@ -480,13 +494,13 @@ pub enum Fact {
         qos: u8,
     },
     /// An MQTT client has published a message, or a node has acknowledged a published message. If a
-    /// client repeats a message, the simulator records a separate fact for each repetition.
+    /// client retransmits a message, the simulator records each transmission separately.
     Published {
         /// The client that publishes the message.
         client: String,
         /// The published message.
         message: Message,
-        /// True if the node has acknowledged the message; false if the client has sent it.
+        /// True if a node has acknowledged the message, and false if the client has just sent it.
         acknowledged: bool,
     },
     /// An MQTT client has received a message that was published by a client, not by the server.
@@ -496,17 +510,17 @@ pub enum Fact {
         /// The message that the client has received.
         message: Message,
     },
-    /// A node's process has started, or continues after a pause.
+    /// A node's process has started, or has resumed after a pause.
     Started {
         /// The node that has started.
         node: String,
     },
-    /// A node that was told to stop has finished its work, and its process ends.
+    /// A node has completed a graceful shutdown, and its process is exiting.
     Stopped {
-        /// The node that has finished its work.
+        /// The node that has shut down.
         node: String,
     },
-    /// A node's process has ended or is paused.
+    /// A node's process has terminated or has been paused.
     Down {
         /// The node that is down.
         node: String,
@@ -520,29 +534,30 @@ pub enum Fact {
         /// True if the fault begins; false if the fault ends.
         begins: bool,
     },
-    /// A node's disk has lost data. The simulator records this fact only after a majority of the
-    /// nodes have lost data. If at most half of the nodes have lost data, the cluster still has all
-    /// data.
+    /// A node's disk has lost data. The simulator reports `DiskLost` only if a majority of the
+    /// nodes have lost data. If at most half of the nodes have lost data, another node still has a
+    /// copy of every committed entry.
     DiskLost {
         /// The node whose disk has lost data.
         node: String,
-        /// True if the disk is empty; false if the disk has lost only a part of its data. After a
-        /// partial loss, the remaining data on the disk may be wrong.
+        /// True if the disk was wiped completely, or false if it lost only part of its data. If the
+        /// disk was not wiped completely, its remaining data might be corrupt.
         wiped: bool,
     },
-    /// No new faults begin from now on. The simulator chooses a group of hosts that must work until
-    /// the end, and ends all faults that affect these hosts.
+    /// The simulator has stopped injecting new faults. The simulator chooses a set of hosts that
+    /// must be operational for the rest of the run, and clears all faults that affect those hosts.
     Calm,
-    /// The simulator has applied the whole replicated log again after the simulation. The fact
-    /// `Audited` contains the frame counters, joins and uplinks that the log permits.
+    /// The simulator has replayed the entire Raft log after the end of the run. This variant lists
+    /// the downlink frame counters, device activations and uplinks that the replay found.
     Audited(Permits),
-    /// The hosts that must work at the end of the simulation have had enough time to recover from
-    /// all faults.
+    /// The recovery phase at the end of the simulation is over. Every fault-free host has had
+    /// enough time to recover.
     Rested {
-        /// The names of the nodes, gateways and clients that must work at the end.
+        /// The names of the nodes, gateways and clients that must be operational when the
+        /// simulation ends.
         core: Vec<String>,
     },
-    /// The simulation is over. The fact `Ended` contains the final event log of the server.
+    /// The simulation is over. This variant carries the final contents of the server's event log.
     Ended {
         /// All uplink events in the server's event log, in the order of the log.
         log: Vec<Event>,
@@ -550,9 +565,9 @@ pub enum Fact {
 }
 
 impl Fact {
-    /// Returns whether nodes can receive wrong data from now on, because of flipped bits, forged
-    /// frames, or two gateways with the same EUI. After a node has received wrong data, the
-    /// simulator may not be able to explain what the node does.
+    /// Returns whether nodes might receive corrupted or forged input from now on. Such input
+    /// results from bit flips, forged frames, or two gateways that share an EUI. With corrupted or
+    /// forged input, the simulator cannot always tell why a node behaves as it does.
     pub const fn raises_doubt(&self) -> bool {
         matches!(
             self,
@@ -570,11 +585,11 @@ impl Fact {
     }
 }
 
-/// A fact, and the simulated time at which the simulator has observed it.
+/// An observation, together with the simulated time at which the simulator made it.
 #[derive(Clone, Debug)]
 pub struct Seen {
     /// Simulated time since the start of the simulation.
     pub at: Duration,
-    /// The observed fact.
+    /// The observation itself.
     pub fact: Fact,
 }

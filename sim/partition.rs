@@ -1,5 +1,5 @@
-//! Computes which network links a simulated partition cuts. The functions of this module need only
-//! the shape of the partition and the names of the hosts.
+//! Computes which network links are blocked by a simulated partition. The functions in this module
+//! need only the partition's topology and the host names.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,15 @@ use scenario::{Fault, Shape};
 /// A one-way network link, from the first host to the second host.
 pub type Link = (String, String);
 
-/// Uses a random number to choose the nodes on one side of a partition. For a partition with the
-/// shape of a ring, the result contains all nodes in the order of the ring. The result is `None` if
-/// the partition only separates a single node.
+/// Uses a random number to choose the nodes on one side of a network partition. For a ring-shaped
+/// partition, the result lists all nodes in ring order. `Isolate` and `OneWay` partitions affect
+/// only the node that the fault names. The function returns `None` for `Isolate` and `OneWay`,
+/// because they need no random choice of nodes.
 ///
 /// * `nodes`: the names of all nodes.
-/// * `fault`: the partition. The partition can name a role (`leader`, `follower`) instead of a
-///   node. The simulator finds the node with this role when the partition begins: see [`settle`].
+/// * `fault`: the description of the network partition. A partition can target a node by name, or
+///   by its Raft role (`leader` or `follower`). The simulator looks up which node has that role at
+///   the moment the fault begins (see [`settle`]).
 pub fn draw_side(fault: &Fault, nodes: &[String], drawn: u64) -> Option<Vec<String>> {
     let shape = fault.shape?;
     let node = fault.node.as_ref().filter(|node| nodes.contains(*node));
@@ -37,8 +39,9 @@ pub fn draw_side(fault: &Fault, nodes: &[String], drawn: u64) -> Option<Vec<Stri
     }
 }
 
-/// Uses one random number to shuffle names. Returns the shuffled names, and the unused part of the
-/// random number for another random choice.
+/// Shuffles a list of names, using only part of the randomness in `drawn`. Returns the shuffled
+/// names and the unused randomness. The caller can make another random choice with the returned
+/// number.
 fn shuffled(mut names: Vec<String>, mut drawn: u64) -> (Vec<String>, u64) {
     let mut order = Vec::new();
     while !names.is_empty() {
@@ -49,10 +52,13 @@ fn shuffled(mut names: Vec<String>, mut drawn: u64) -> (Vec<String>, u64) {
     (order, drawn)
 }
 
-/// Corrects the side of a partition after the simulator has found the node with the role `leader`
-/// or `follower`. In a [`Shape::Split`], the node must be on the listed side. If the node is
-/// missing there, the function replaces the first listed node by this node. In a [`Shape::Bridge`],
-/// the node belongs to neither side.
+/// Adjusts `fault.side`, the list of nodes on one side of a network partition, after `fault.node`
+/// has been chosen. A target such as `leader` must already have been resolved to a node name. For a
+/// [`Shape::Split`] partition, `fault.side` lists the nodes that are split off, and must include
+/// `fault.node`. If `fault.side` does not contain `fault.node`, the function overwrites the list's
+/// first element with that node. The size of each side of the partition therefore stays the same.
+/// In a [`Shape::Bridge`] partition, the targeted node connects the two groups and belongs to
+/// neither. The function therefore removes that node from `fault.side`.
 pub fn settle(fault: &mut Fault, nodes: &[String]) {
     let (Some(node), Some(side)) = (&fault.node, &mut fault.side) else { return };
     if fault.shape == Some(Shape::Bridge) {
@@ -67,7 +73,7 @@ pub fn settle(fault: &mut Fault, nodes: &[String]) {
     }
 }
 
-/// Returns all links between nodes that a partition cuts.
+/// Returns all node-to-node links that a partition blocks.
 pub fn cuts(fault: &Fault, nodes: &[String]) -> BTreeSet<Link> {
     let Some(shape) = fault.shape else { return BTreeSet::new() };
     let (node, side) = (fault.node.as_ref(), fault.side.as_deref().unwrap_or_default());
@@ -87,10 +93,12 @@ pub fn cuts(fault: &Fault, nodes: &[String]) -> BTreeSet<Link> {
     cut.map(|(from, to)| (from.clone(), to.clone())).collect()
 }
 
-/// Adds the links of gateways and clients to the links that a partition cuts. Each gateway or
-/// client shares the site of one node, and loses the same links as this node.
+/// Makes a network partition affect gateways and clients as well as nodes. Each gateway or client
+/// is treated as being on the same local network as one of the nodes. For example, if `n1` cannot
+/// reach `n2`, then a gateway on the same local network as `n1` cannot reach `n2` either.
 ///
-/// * `sites`: for each gateway or client, its name and the name of the node at the same site.
+/// * `sites`: assigns each gateway or client to the local network of one node. Each pair holds the
+///   name of the gateway or client, then the name of the node.
 pub fn with_sites(mut links: BTreeSet<Link>, sites: &[(&String, &String)]) -> BTreeSet<Link> {
     let between = links.clone();
     for (from, to) in between {
@@ -106,9 +114,9 @@ pub fn with_sites(mut links: BTreeSet<Link>, sites: &[(&String, &String)]) -> BT
     links
 }
 
-/// Extends a partition to the gateways and clients: also cuts their links to the separated nodes.
-/// The fault's `side` lists the separated nodes. If the fault has no `side`, the partition
-/// separates only the fault's `node`.
+/// Widens a network partition so that the isolated nodes also lose their links to all gateways and
+/// clients. The isolated nodes are listed in `fault.side`. If `fault.side` is `None`, only
+/// `fault.node` is isolated.
 pub fn with_everything(
     fault: &Fault,
     mut links: BTreeSet<Link>,
@@ -133,8 +141,8 @@ pub fn with_everything(
     links
 }
 
-/// Returns the number of steps from the node `from` to the node `to` in the ring; `None` if one of
-/// the two nodes is not in the ring.
+/// Treats `ring` as a circular list of nodes, and returns the number of forward steps between the
+/// nodes `from` and `to`. Returns `None` if either node is not in the list.
 fn ahead(ring: &[String], from: &String, to: &String) -> Option<usize> {
     let place = |name: &String| ring.iter().position(|other| other == name);
     Some((place(to)? + ring.len() - place(from)?) % ring.len())
@@ -144,10 +152,12 @@ fn neighbours(ring: &[String], one: &String, other: &String) -> bool {
     ahead(ring, one, other).is_none_or(|ahead| ahead == 1 || ahead + 1 == ring.len())
 }
 
-/// Returns whether `node` receives messages from `other` in a partition with the shape
-/// `MajorityRing`. In a majority ring, each node receives messages from its nearest neighbours. A
-/// node and the neighbours that it hears are together a majority of the nodes. If a node hears an
-/// odd number of neighbours, it hears one more neighbour before it than behind it.
+/// Returns whether messages from `other` reach `node` during a network partition of type
+/// `MajorityRing`. A `MajorityRing` partition arranges the nodes in a circle, and each node
+/// receives messages only from its nearest neighbours. Each node can hear just enough neighbours to
+/// make a majority, counting itself. If the number of neighbours is odd, a node has one more
+/// neighbour before it in the ring than after it. For example, in a ring of six nodes, n3 receives
+/// messages from two predecessors (n1, n2) and one successor (n4).
 fn hears(ring: &[String], node: &String, other: &String) -> bool {
     let majority = ring.len() / 2 + 1;
     let in_front = (majority - 1) / 2;
@@ -171,8 +181,9 @@ mod tests {
         Fault { shape: Some(shape), node: node.map(str::to_owned), side, ..plain }
     }
 
-    /// Describes which nodes can receive messages from which other nodes. In the text "1:23 2:1
-    /// 3:1", node 1 receives messages from nodes 2 and 3.
+    /// Returns a string that lists, for each node, the nodes from which it can receive messages.
+    /// Each item in the string has the form `receiver:senders`. For example, "1:23" means that node
+    /// 1 receives messages from nodes 2 and 3.
     fn heard(fault: &Fault, count: usize) -> String {
         let (nodes, cut) = (names(count), cuts(fault, &names(count)));
         let of = |to: &String| {

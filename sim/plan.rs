@@ -1,14 +1,14 @@
 //! Chooses the faults of a simulation before the simulation begins. The choice depends only on the
 //! scenario and the seed.
 //!
-//! The function [`pin`] makes all random choices about faults: whether a fault happens, how often,
-//! when, to which target and for how long. The result is a list of faults that contains no random
-//! choices any more. The list of faults can be saved as a new scenario. Faults can then be removed
-//! from the new scenario one by one, for example to find the fault that causes a violation. Each
-//! fault has its own random generator, which depends on the seed and on the name of the fault.
-//! Removing one fault therefore does not change the other faults. The list of faults can still
-//! contain the roles `leader` and `follower`, because the simulator finds the node with a role only
-//! when the fault begins.
+//! [`pin`] makes all random choices for each fault in advance. For each fault, `pin` decides how
+//! many times the fault happens, if at all. It also chooses the fault's start time, target and
+//! duration. The result is a fully deterministic list of faults. The list of faults can be saved as
+//! a new scenario. To find out which fault causes a violation, save the list and then remove the
+//! faults one at a time. Each fault has its own random number generator, derived from the seed and
+//! the fault's name. Removing one fault therefore does not change the other faults. If a fault
+//! targets `leader` or `follower`, the node is not chosen in advance. The simulator looks up which
+//! node has that role when the fault begins.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,12 +18,12 @@ use scenario::{Fault, FaultKind, Numbers, Scenario, Shape, SpanRange};
 use crate::dice::{Dice, Seed};
 use crate::partition;
 
-/// Default delay of a fault that begins after a certain message of a node, such as an
-/// acknowledgement.
+/// A fault can be triggered by a node's message, such as an acknowledgement. By default, the
+/// simulator injects the fault this long after the node sends the message.
 const AIM: std::ops::Range<Duration> = Duration::ZERO..Duration::from_millis(2);
 /// Default duration of a fault.
 const LASTS: std::ops::Range<Duration> = Duration::from_secs(1)..Duration::from_secs(3);
-/// The name in a scenario file that stands for a randomly chosen target of a fault.
+/// The keyword that a scenario file uses to request a random target for a fault.
 const ANY: &str = "any";
 
 /// Returns all faults of the simulation with this seed, sorted by start time.
@@ -43,8 +43,8 @@ pub fn pin(scenario: &Scenario, seed: Seed) -> Vec<Fault> {
     pinned
 }
 
-/// Returns a copy of the scenario that contains exactly the faults that [`pin`] chooses for this
-/// seed.
+/// Returns a copy of the scenario with fixed values in place of each fault's random parameters. The
+/// function [`pin`] derives those values from the seed.
 pub fn pinned(scenario: &Scenario, seed: Seed) -> Scenario {
     Scenario { fault: pin(scenario, seed), ..scenario.clone() }
 }
@@ -63,8 +63,8 @@ fn draw(scenario: &Scenario, fault: &Fault, name: &str, seed: Seed) -> Vec<Fault
     (1..=times).map(|number| once(number, &mut dice)).collect()
 }
 
-/// Makes the random choices for one occurrence of a fault. Every call of this function takes the
-/// same number of values from the random generator.
+/// Makes the random choices for one occurrence of a fault. Every call consumes the same number of
+/// values from the random number generator.
 fn draw_once(scenario: &Scenario, fault: &Fault, dice: &mut Dice) -> Fault {
     let fixed = |range: &SpanRange, dice: &mut Dice| SpanRange::fixed(dice.between(&range.0));
     let at = fixed(&fault.at, dice);

@@ -1,10 +1,10 @@
 //! Writes the trace of a simulation: one line per event, and a hash over all lines.
 //!
-//! Two simulations with the same seed must write identical traces. Each line of a trace contains
-//! the simulated time in nanoseconds. Simulated time advances whenever the executor polls a task.
-//! The hash therefore also differs if two simulations execute their tasks in a different order. The
-//! trace contains nothing that depends on the real machine: no wall-clock time, no memory address,
-//! no task number.
+//! Two simulations with the same seed must write identical traces. Each line of a trace includes
+//! the simulated time, with nanosecond precision. Simulated time advances whenever the executor
+//! polls a task. If tasks run in a different order, events happen at different simulated times, and
+//! the hash of the trace changes. The trace contains nothing that depends on the real machine, such
+//! as wall-clock times, memory addresses or task IDs.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -15,12 +15,12 @@ use sha2::{Digest as _, Sha256};
 /// The output format of the trace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {
-    /// The trace writes no lines, and only computes its hash.
+    /// Prints nothing, and only computes the hash of the trace.
     #[default]
     Silent,
-    /// The trace writes one line per event, in aligned columns for people.
+    /// Prints one human-readable line per event, in aligned columns.
     Text,
-    /// The trace writes one JSON object per event, each on a line of its own.
+    /// Prints one JSON object per event, each on its own line.
     Json,
 }
 
@@ -33,15 +33,15 @@ pub struct Trace {
     out: Box<dyn Write + Send>,
 }
 
-/// Selects the participants of the simulation whose events the trace writes. A participant, such as
-/// the node "n1", is also called a lane. The hash covers the events of all participants, even if
-/// the trace does not write them.
+/// A filter that selects which events are printed, based on their source. This module uses the word
+/// "lane" for the source of an event, such as the node "n1". The hash covers all events, including
+/// those that are filtered out of the output.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Lanes {
-    /// The trace writes the events of all participants.
+    /// Prints the events from all sources.
     #[default]
     All,
-    /// The trace writes only the events of the given participants.
+    /// Prints only the events from the listed sources, such as "n1" or "gw2".
     Only(BTreeSet<String>),
 }
 
@@ -66,7 +66,7 @@ impl Trace {
         Self { hash: Sha256::new(), events: 0, format, lanes: Lanes::All, out }
     }
 
-    /// Selects the participants of the simulation whose events the trace writes.
+    /// Restricts the output to events from the given sources (nodes, gateways and so on).
     #[must_use]
     pub fn only(mut self, lanes: Lanes) -> Self {
         self.lanes = lanes;
@@ -75,15 +75,16 @@ impl Trace {
 
     /// Adds one event to the trace.
     ///
-    /// * `lane`: the participant of the event: "n1", "gw2", "dev3", "app", "world".
+    /// * `lane`: the name of the node, gateway or other source of the event, such as "n1", "gw2",
+    ///   "dev3" or "app". The simulator's own events use the name "world".
     /// * `text`: description of the event, on one line.
-    /// * Errors: the trace could not write the line, for example because of a full disk or a closed
+    /// * Errors: the line could not be written, for example because of a full disk or a closed
     ///   pipe.
     pub fn event(&mut self, at: Duration, lane: &str, text: &str) -> io::Result<()> {
         self.events += 1;
         self.hash.update(at.as_nanos().to_le_bytes());
-        // Include the length of each text in the hash. Otherwise, the texts `ab` and `c` would have
-        // the same hash as `a` and `bc`.
+        // Include the length of each string in the hash. Without the lengths, the pair `ab`, `c`
+        // would have the same hash as the pair `a`, `bc`.
         for part in [lane, text] {
             self.hash.update((part.len() as u64).to_le_bytes());
             self.hash.update(part);
@@ -105,7 +106,7 @@ impl Trace {
         }
     }
 
-    /// Adds bytes to the hash of the trace without writing a line.
+    /// Feeds `bytes` into the trace's running hash, but prints nothing.
     pub fn absorb(&mut self, at: Duration, lane: &str, bytes: &[u8]) {
         self.hash.update(at.as_nanos().to_le_bytes());
         for part in [lane.as_bytes(), bytes] {
@@ -114,7 +115,7 @@ impl Trace {
         }
     }
 
-    /// Flushes all lines that the trace has written so far.
+    /// Flushes the trace's output.
     pub fn flush(&mut self) {
         // Ignore the error, because the simulation must continue even if the output pipe is closed.
         let _ = self.out.flush();

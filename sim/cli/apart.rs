@@ -1,26 +1,28 @@
-//! Simulates each seed in a new process, because some libraries keep state in static variables.
+//! Simulates each seed in a separate process, because some libraries keep state in static
+//! variables.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::world::Report;
 
-/// Number of clock ticks per second. The file `/proc/self/stat` gives CPU times in clock ticks.
+/// The number of kernel clock ticks per second. `/proc/self/stat` reports CPU times in clock ticks.
 const TICKS_PER_S: f64 = 100.0;
 
-/// The options of a run that are neither the scenario nor the seed.
+/// Options for a simulation run, other than the scenario and the seed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Extras {
-    /// Name of the bug to plant in the nodes. `None`: use the bug that the scenario names, if any.
+    /// The name of the deliberate bug to enable in the simulated nodes. If this is `None`, the
+    /// scenario file determines which deliberate bug, if any, is enabled.
     pub(super) bug: Option<String>,
-    /// Whether the run prints all its events.
+    /// Whether to print every event of the simulation.
     pub(super) log: bool,
 }
 
-/// Simulates one seed in a new process. Returns the complete output of this process, and the report
-/// from the last line of the output.
+/// Simulates one seed in a child process. Returns the child's complete standard output, and the
+/// report parsed from the last line of that output.
 ///
-/// Errors: the reason why the process has ended without a report.
+/// Errors: a message explaining why the child process produced no report.
 pub(super) fn run(path: &Path, seed: u64, extras: &Extras) -> Result<(Vec<u8>, Report), String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let mut command = Command::new(program);
@@ -42,17 +44,17 @@ pub(super) fn run(path: &Path, seed: u64, extras: &Extras) -> Result<(Vec<u8>, R
     }
 }
 
-/// Returns the CPU time of all child processes that have ended, in seconds.
+/// Returns the total CPU time used by all child processes that have exited, in seconds.
 pub(super) fn cpu_of_children() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The program's name in `/proc/self/stat` is in brackets, and can contain spaces. The fields
-    // `cutime` and `cstime` are the 14th and 15th fields after this name.
+    // The program name in `/proc/self/stat` is enclosed in parentheses and can contain spaces.
+    // `cutime` and `cstime` are the 14th and 15th fields after the program name.
     let after = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
     let ticks = after.split_whitespace().skip(13).take(2);
     ticks.filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / TICKS_PER_S
 }
 
-/// Returns how many simulations run at the same time, which is one per CPU core.
+/// Returns the number of simulations to run in parallel: one per CPU core.
 pub(super) fn workers() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }

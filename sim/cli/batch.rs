@@ -1,5 +1,5 @@
-//! Simulates a scenario with many seeds. Each seed has its own process, and there is one process
-//! per CPU core at a time.
+//! Simulates a scenario with many seeds. Each seed runs in its own process, and at most one process
+//! per CPU core runs at a time.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,13 +12,13 @@ use super::{Code, complain, meta, say};
 use crate::runtime::held;
 use crate::world::Report;
 
-/// Approximate number of progress lines that the command prints for all seeds together.
+/// Roughly how many progress updates the command prints while it works through a range of seeds.
 const PROGRESS_LINES: u64 = 10;
 
 /// The options for the simulation of many seeds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Options {
-    /// The options for each single run.
+    /// The options that are passed to every simulation in the batch.
     pub(super) extras: Extras,
     /// Whether to print one JSON object per seed instead of text.
     pub(super) json: bool,
@@ -36,15 +36,17 @@ struct Run {
     seed: u64,
     result: Result<Report, String>,
     /// Whether two processes gave the same output for this seed. `Err` describes the first
-    /// difference. `None` if the seed was simulated only once.
+    /// difference. The field is `None` if the simulation was not repeated in a second process.
     twin: Option<Result<(), String>>,
 }
 
 /// Simulates all seeds of a range, and prints a summary of the results.
 pub(super) fn seeds(path: &Path, seeds: Range<u64>, options: &Options) -> Code {
     let total = seeds.end - seeds.start;
-    // `cargo run` is replaced by this process (exec), so this process inherits the CPU time of
-    // cargo's child processes. Subtract this earlier CPU time from the result.
+    // The operating system's counter for the CPU time of child processes might not start at zero,
+    // which would inflate the reported total. `cargo run` starts this program with `exec`, so the
+    // program inherits cargo's CPU time statistics. Cargo's statistics already include the CPU time
+    // that the compiler used. Read the initial value now, so that it can be subtracted later.
     let before = apart::cpu_of_children();
     let waiting: Mutex<VecDeque<u64>> = Mutex::new(seeds.clone().collect());
     let tally = Mutex::new(Tally::new(path, seeds));
@@ -92,8 +94,8 @@ fn run_one(path: &Path, seed: u64, options: &Options) -> Run {
     }
 }
 
-/// Adds the result of one seed to the tally, and prints the problems of the run. Returns whether to
-/// continue with further seeds.
+/// Adds one seed's result to the totals, and prints any problems that the run found. Returns
+/// whether to continue with further seeds.
 fn count(tally: &mut Tally, run: Run, total: u64, options: &Options) -> bool {
     let report = match run.result {
         Ok(report) => report,

@@ -1,13 +1,12 @@
-//! Measures the speed of the simulator for four named profiles. The results are simulated seconds
-//! and messages per second of CPU time.
+//! Measures the simulator's speed on four benchmark scenarios. Two rates are reported: simulated
+//! seconds per CPU second, and delivered messages per CPU second.
 
 use std::path::Path;
 
 use super::apart::{self, Extras};
 use super::{Code, complain, load, say};
 
-/// The benchmark profiles, each with its name and its scenario file. Each profile is simulated with
-/// the seed 1.
+/// The name and file of each benchmark scenario. Every benchmark scenario is simulated with seed 1.
 const PROFILES: [(&str, &str); 4] = [
     ("small", "scenarios/bench/small.toml"),
     ("large", "scenarios/bench/large.toml"),
@@ -15,8 +14,7 @@ const PROFILES: [(&str, &str); 4] = [
     ("swarm", "scenarios/swarm.toml"),
 ];
 
-/// Simulates each benchmark profile `runs` times, one after the other, and prints the median
-/// speeds.
+/// Simulates each benchmark scenario `runs` times in sequence, and prints the median speeds.
 pub(super) fn run(runs: u32) -> Code {
     say(&format!(
         "{:<8} {:>5} {:>8} {:>8} {:>10} {:>9} {:>12} {:>14}",

@@ -1,5 +1,7 @@
-//! Reads a scenario file for the simulator. The parser of scenarios does not know the names of
-//! marks and planted bugs, so this module checks these names.
+//! Loads a scenario file for the simulator. A scenario can require the simulation to reach certain
+//! rare situations, which are called coverage marks. A scenario can also enable a deliberately
+//! planted bug. The scenario parser accepts any name for a coverage mark or a planted bug, so this
+//! module checks that the names exist.
 
 use std::path::Path;
 
@@ -8,9 +10,10 @@ use scenario::Scenario;
 
 use crate::marks::Mark;
 
-/// Reads a scenario file, and checks that the simulator knows all names in the file.
+/// Loads a scenario file. The file is rejected if it names an unknown coverage mark (in
+/// `expect.marks`) or an unknown planted bug (in `plant`).
 ///
-/// Errors: one line of text, which names the file and describes the problem.
+/// Errors: a one-line message that names the file and describes the problem.
 pub(super) fn load(path: &Path) -> Result<Scenario, String> {
     let scenario = Scenario::load(path).map_err(|error| error.to_string())?;
     let file = path.display();
@@ -23,7 +26,7 @@ pub(super) fn load(path: &Path) -> Result<Scenario, String> {
     Ok(scenario)
 }
 
-/// Returns the planted bug with this name, if there is one.
+/// Looks up one of the deliberately planted bugs by name.
 pub(super) fn bug(name: &str) -> Option<Bug> {
     Bug::ALL.iter().copied().find(|bug| bug.name() == name)
 }

@@ -1,5 +1,5 @@
-//! S23, determinism: two processes that simulate the same scenario with the same seed write the
-//! same bytes.
+//! Checks that the simulator is deterministic (invariant S23). Two processes that simulate the same
+//! scenario with the same seed must produce identical output.
 
 use std::path::Path;
 
@@ -9,7 +9,8 @@ use super::apart::{self, Extras};
 use super::{Code, complain, say};
 use crate::world::Report;
 
-/// Simulates one seed in two processes, and prints whether both write the same bytes.
+/// Runs the same scenario with the same seed in two processes, and prints whether their output is
+/// identical.
 pub(super) fn meta(path: &Path, seed: u64, extras: &Extras) -> Code {
     match compare(path, seed, extras) {
         Ok((report, Ok(()))) => {
@@ -29,10 +30,11 @@ pub(super) fn meta(path: &Path, seed: u64, extras: &Extras) -> Code {
     }
 }
 
-/// Simulates one seed in two processes. Returns the report of the first process, and the result of
-/// the comparison. If the outputs differ, the result shows the first different line.
+/// Simulates one seed in two processes. Returns the report of the first process, and a result that
+/// says whether the output of both processes was identical. If the outputs differ, the result
+/// contains the first line that differs.
 ///
-/// Errors: one of the two processes has ended without a report.
+/// Errors: one of the two processes exited without producing a report.
 pub(super) fn compare(
     path: &Path,
     seed: u64,

@@ -1,4 +1,4 @@
-//! The command line of the simulator (`cargo sim`), and its exit codes.
+//! The simulator's command-line interface (`cargo sim`) and its exit codes.
 //!
 //! | code | meaning |
 //! |---|---|
@@ -7,7 +7,8 @@
 //! | 3 | no promise was broken, but something expected did not happen (V.., `[expect]`) |
 //! | 4 | the command line or the scenario cannot be used |
 //!
-//! Each seed is simulated in a new process, because some libraries keep state in static variables.
+//! Each seed is simulated in a separate process, because some libraries keep state in static
+//! variables.
 
 mod apart;
 mod batch;
@@ -31,8 +32,8 @@ use clap::{Args, Parser, Subcommand};
 use crate::marks::Mark;
 use apart::Extras;
 
-/// Runs complete nodes in a simulated world. The same scenario with the same seed always gives the
-/// same run, so every failure can be repeated.
+/// Runs complete Tern nodes in a simulated environment. The same scenario and seed always produce
+/// the same run, so every failure can be reproduced.
 #[derive(Debug, Parser)]
 #[command(name = "cargo sim", args_conflicts_with_subcommands = true)]
 struct Cli {
@@ -44,65 +45,73 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Simulate one seed in two processes, and check that both processes write the same bytes.
+    /// Check determinism: simulate one seed in two processes and verify that their output is
+    /// identical.
     Meta {
         /// The scenario file.
         scenario: PathBuf,
-        /// The seed of the run, which determines all its random numbers.
+        /// The random seed, which determines every random choice in the run.
         #[arg(long, default_value_t = 0)]
         seed: u64,
     },
-    /// Plant each known bug in the nodes, and check that the checkers notice it.
+    /// Enable each deliberately planted bug in turn, and verify that the invariant checkers detect
+    /// it.
     Sabotage(sabotage::Ask),
-    /// Plant one bug that the checkers always notice, to show that the checkers work.
+    /// Test the invariant checkers: enable one deliberate bug that they should always detect.
     Canary,
     /// Search for the smallest scenario that fails in the same way as a given run.
     Shrink {
         /// The scenario file.
         scenario: PathBuf,
-        /// A seed with which the given scenario fails.
+        /// A seed for which the scenario fails.
         #[arg(long)]
         seed: u64,
-        /// Plant the bug with this name in the nodes. `cargo sim sabotage` lists the names.
+        /// Enable the deliberately planted bug with this name in the simulated nodes.
+        /// `cargo sim sabotage` lists the available bugs.
         #[arg(long, value_name = "NAME", value_parser = parse_bug)]
         bug: Option<Bug>,
-        /// The checker that must also fail with the smaller scenario, for example S1. Default: the
-        /// first checker that fails.
+        /// The invariant (for example S1) that the minimized scenario must still violate. By
+        /// default, the command uses the first invariant that the full scenario violates.
         #[arg(long, value_name = "NAME")]
         checker: Option<String>,
-        /// The file for the smallest scenario. Default: a new file in the folder of the given
-        /// scenario.
+        /// The file to write the minimized scenario to. Defaults to a new file in the same folder
+        /// as the original scenario.
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
-        /// Maximum number of runs during the search for a smaller scenario.
+        /// The maximum number of simulation runs to spend on shrinking the scenario.
         #[arg(long, value_name = "N", default_value_t = 400)]
         runs: u32,
     },
-    /// Measure how many seconds and messages are simulated per second of CPU time, for four named
-    /// profiles.
+    /// Benchmark the simulator on four fixed scenarios. Reports simulated seconds per CPU second
+    /// and messages per CPU second.
     Bench {
-        /// How often each profile is simulated. The command prints the median speed.
+        /// How many times to run each benchmark scenario. The command prints the median speed.
         #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
         runs: u32,
     },
-    /// List the rare situations that long simulations must reach, called marks.
+    /// List the simulator's coverage marks, which record whether rare situations occurred during a
+    /// run. Long simulations are expected to reach every coverage mark. The command prints the same
+    /// names that appear in scenario files and reports.
     Marks,
-    /// Simulate many scenarios in parallel, each with the seeds that its file lists under `seeds`.
+    /// Simulate several scenarios in parallel, each with the seeds listed under `seeds` in its
+    /// scenario file.
     Pinned {
         /// The scenario files.
         #[arg(required = true)]
         scenarios: Vec<PathBuf>,
-        /// Also simulate each scenario with the seeds from FIRST to END. END itself is not
-        /// included.
+        /// A range of seeds to simulate in addition to each scenario's own seeds. The range
+        /// includes FIRST and excludes END.
         #[arg(long, value_name = "FIRST..END", value_parser = parse_seeds)]
         seeds: Option<Range<u64>>,
     },
-    /// Print one table for all result files in a folder.
+    /// Print a combined summary table for all result files in a folder.
     Table {
-        /// The folder with the result files that `cargo sim --tally` has written.
+        /// The folder containing the result files written by `cargo sim --tally`.
         folder: PathBuf,
-        /// How often each kind of fault must have occurred in all runs together. With `--each 1` or
-        /// more, the runs must also have reached every mark.
+        /// The minimum number of times that each kind of fault must have occurred across all runs.
+        /// If this option is not 0, every rare situation that the simulator tracks must also have
+        /// occurred at least once. `cargo sim marks` lists the rare situations that the simulator
+        /// tracks.
         #[arg(long, default_value_t = 0)]
         each: u64,
     },
@@ -112,44 +121,45 @@ enum Verb {
 struct Run {
     /// The scenario file.
     scenario: Option<PathBuf>,
-    /// The seed of the run, which determines all its random numbers.
+    /// The random seed, which determines every random choice in the run.
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Simulate the scenario with all seeds from FIRST to END, each in its own process. END itself
-    /// is not included. The command stops after the first failure, unless --keep-going is given.
+    /// Simulate the scenario with every seed from FIRST to END, each in its own process. END is
+    /// exclusive. The command stops after the first failure, unless --keep-going is given.
     #[arg(long, value_name = "FIRST..END", conflicts_with_all = ["seed", "log", "html"],
           value_parser = parse_seeds)]
     seeds: Option<Range<u64>>,
     /// With --seeds: continue with the remaining seeds after a failure.
     #[arg(long, requires = "seeds")]
     keep_going: bool,
-    /// With --seeds: simulate every N-th seed in a second process too, and compare the outputs byte
-    /// by byte.
+    /// With --seeds: run every Nth seed again in a second process, and compare the two outputs byte
+    /// for byte.
     #[arg(long, value_name = "N", requires = "seeds")]
     double: Option<u64>,
     /// With --seeds: write the results to a file for `cargo sim table`.
     #[arg(long, value_name = "FILE", requires = "seeds")]
     tally: Option<PathBuf>,
-    /// Print one JSON object per line. The last line contains the report of the run.
+    /// Print one JSON object per line. The last line of output contains the run's report.
     #[arg(long)]
     json: bool,
-    /// Print the events of the given parts of the simulated world, for example
-    /// n1,gw2,dev3,app1,oper,audit,world. The name `all` stands for all parts.
+    /// Print the events of the listed simulation components, for example
+    /// n1,gw2,dev3,app1,oper,audit,world. Use `all` to select every component.
     #[arg(long, value_name = "LANES")]
     log: Option<String>,
-    /// With --log: also print the log lines of the nodes, from this level on. In the output,
-    /// `words` marks the log lines of the nodes.
+    /// With --log: also print the nodes' own log messages at this severity or higher. Each log
+    /// message is prefixed with `words`, to distinguish it from the simulation's events.
     #[arg(long, value_name = "LEVEL", requires = "log")]
     words: Option<tracing::Level>,
-    /// Write a web page that shows the run. The web page needs no other files.
+    /// Write an HTML page that visualizes the run. The HTML file is self-contained.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Plant the bug with this name in the nodes. `cargo sim sabotage` lists the names.
+    /// Enable the deliberately planted bug with this name in the simulated nodes.
+    /// `cargo sim sabotage` lists the available bugs.
     #[arg(long, value_name = "NAME", value_parser = parse_bug)]
     bug: Option<Bug>,
 }
 
-/// Why a text is not a valid range of seeds.
+/// The error returned when a string is not a valid range of seeds.
 #[derive(Debug, thiserror::Error)]
 enum SeedsError {
     #[error("write FIRST..END, as in 0..200")]
@@ -165,7 +175,7 @@ fn parse_seeds(text: &str) -> Result<Range<u64>, SeedsError> {
     if first < end { Ok(first..end) } else { Err(SeedsError::Empty(first, end)) }
 }
 
-/// The error for an unknown name of a planted bug.
+/// The error returned when `--bug` names a bug that does not exist.
 #[derive(Debug, thiserror::Error)]
 #[error("no such bug; known: {0}")]
 struct NoSuchBug(String);
@@ -198,13 +208,14 @@ impl Code {
     }
 }
 
-/// Runs `cargo sim` with the arguments of the command line.
+/// Runs `cargo sim` with the process's command-line arguments.
 pub fn main() -> ExitCode {
     let code = match Cli::try_parse() {
         Ok(cli) => dispatch(cli),
         Err(error) => {
-            // A request for help or for the version is not an error. For real errors, do not use
-            // clap's exit code 2, because 2 means a broken promise here.
+            // clap returns an error for `--help` and `--version`, but the program should exit with
+            // code 0 in these cases. For usage errors, avoid clap's default exit code 2, which
+            // `cargo sim` uses to report an invariant violation.
             let _ = error.print();
             if error.use_stderr() { Code::Unusable } else { Code::Fine }
         }
@@ -239,8 +250,8 @@ fn simulate(run: Run) -> Code {
         return Code::Unusable;
     };
     if let Some(seeds) = run.seeds {
-        // Check the scenario file before starting any process, so that a problem in the file is
-        // reported only once.
+        // Validate the scenario file before spawning any child process, so that an error in the
+        // file is reported only once.
         if let Err(why) = load::load(&scenario) {
             complain(&why);
             return Code::Unusable;
@@ -258,8 +269,8 @@ fn simulate(run: Run) -> Code {
     once::run(&scenario, run.seed, run.bug, &wanted)
 }
 
-/// Prints a line to standard output. Errors are ignored, because the exit code is useful even if
-/// the output is closed.
+/// Prints a line to standard output. Write errors are ignored, because the exit code is useful even
+/// if standard output is closed.
 fn say(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }

@@ -12,17 +12,19 @@ use super::{Code, complain, load, say};
 use crate::trace::{Format, Lanes, Trace};
 use crate::world::{self, Record, Report};
 
-/// What the simulator prints or writes in addition to the report of a run.
+/// The options that control the output of a run.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wanted {
     /// Whether to print one JSON object per line instead of text.
     pub(super) json: bool,
-    /// The parts of the simulated world whose events are printed, separated by commas, or `all`. In
-    /// the output, each part of the simulated world is called a lane.
+    /// A comma-separated list of the simulation components whose events are printed, or `all`.
+    /// Examples of components are `n1` (a node) and `gw2` (a gateway). In the tracing code, each
+    /// simulation component is known as a "lane".
     pub(super) log: Option<String>,
-    /// The lowest level at which log lines of the nodes are printed. `None`: print no log lines.
+    /// The minimum severity at which the nodes' own log messages are printed. If this is `None`, no
+    /// log messages are printed.
     pub(super) words: Option<tracing::Level>,
-    /// The file for a web page that shows the run.
+    /// The file to which an HTML visualization of the run is written.
     pub(super) html: Option<PathBuf>,
 }
 
@@ -46,7 +48,7 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &Wanted) -> 
     if let Some(level) = wanted.words {
         record.note_words(level);
     }
-    // Create the file for the web page before the run, so that an invalid path is reported at once.
+    // Create the HTML file before the run, so that an invalid path is reported immediately.
     let page = match wanted.html.as_deref().map(File::create).transpose() {
         Ok(page) => page,
         Err(error) => {
@@ -81,8 +83,8 @@ pub(super) fn run(path: &Path, seed: u64, bug: Option<Bug>, wanted: &Wanted) -> 
     verdict(&scenario, &report)
 }
 
-/// Returns the exit code for a report. If the scenario names a checker in `violates`, the run is
-/// successful only if this checker fails.
+/// Returns the exit code for a report. If the scenario's `violates` key names an invariant checker,
+/// the run succeeds only if that checker reports a violation.
 fn verdict(scenario: &Scenario, report: &Report) -> Code {
     match (&scenario.violates, report.exit_code()) {
         (Some(checker), _) if report.blames(checker) => Code::Fine,

@@ -1,5 +1,5 @@
-//! Simulates many scenarios with the seeds from their files. The simulations use all CPU cores, and
-//! the longest ones start first.
+//! Simulates a set of scenarios, each with the seeds listed in its scenario file. The simulations
+//! run on all CPU cores, and the longest are started first.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -13,9 +13,9 @@ use super::apart::{self, Extras};
 use super::{Code, complain, load, say};
 use crate::runtime::held;
 
-/// Approximate number of progress lines that the command prints for all runs together.
+/// Roughly how many progress lines are printed over the whole batch of runs.
 const PROGRESS_LINES: usize = 10;
-/// How many of the longest runs the command lists at the end.
+/// How many of the slowest runs are listed in the final summary.
 const LONGEST: usize = 5;
 
 /// The simulation of one scenario with one seed.
@@ -23,11 +23,12 @@ const LONGEST: usize = 5;
 struct Job {
     path: PathBuf,
     seed: u64,
-    /// Estimated relative CPU time of the run: its simulated seconds times its number of nodes.
+    /// The run's estimated relative CPU cost: its simulated duration in seconds multiplied by its
+    /// node count.
     weight: u64,
 }
 
-/// The results of all runs that have ended so far.
+/// The combined results of all runs completed so far.
 #[derive(Debug)]
 struct Outcome {
     code: Code,
@@ -36,7 +37,7 @@ struct Outcome {
     took: Vec<(Duration, String)>,
 }
 
-/// Simulates each scenario with the seeds from its file, and with the additional `seeds`.
+/// Simulates each scenario with the seeds listed in its file, plus any seeds in the `seeds` range.
 pub(super) fn run(scenarios: &[PathBuf], seeds: Option<Range<u64>>) -> Code {
     let mut jobs = Vec::new();
     for path in scenarios {
@@ -48,8 +49,9 @@ pub(super) fn run(scenarios: &[PathBuf], seeds: Option<Range<u64>>) -> Code {
             }
         }
     }
-    // The threads take their jobs from the end of the list, so the longest runs start first. All
-    // CPU cores are then busy almost until the end.
+    // Worker threads pop jobs from the end of the list, so this sort order makes the longest runs
+    // start first. Starting the longest runs first keeps all CPU cores busy until nearly the end of
+    // the batch.
     jobs.sort_by_key(|job| job.weight);
     let (total, since) = (jobs.len(), now());
     let waiting = Mutex::new(jobs);
@@ -78,14 +80,14 @@ pub(super) fn run(scenarios: &[PathBuf], seeds: Option<Range<u64>>) -> Code {
     outcome.code
 }
 
-/// Returns the real time, for measuring how long the runs take.
+/// Returns the current time on the real clock, for measuring how long the runs take.
 #[expect(clippy::disallowed_methods, reason = "a measurement, outside of any simulated world")]
 fn now() -> Instant {
     Instant::now()
 }
 
-/// Returns one job for each seed of a scenario. The seeds come from the scenario file and from the
-/// additional range, without duplicates.
+/// Returns one job for each seed of a scenario. The seeds listed in the scenario file are merged
+/// with the `seeds` argument, and duplicates are removed.
 fn jobs_of(path: &Path, scenario: &Scenario, seeds: Option<Range<u64>>) -> Vec<Job> {
     let simulated = scenario.duration.0 + scenario.settle.0;
     let weight = simulated.as_secs() * u64::from(scenario.nodes.count);
@@ -95,7 +97,7 @@ fn jobs_of(path: &Path, scenario: &Scenario, seeds: Option<Range<u64>>) -> Vec<J
     all.into_iter().map(|seed| Job { path: path.to_owned(), seed, weight }).collect()
 }
 
-/// Simulates one seed. Returns the exit code of the run, and a text for each broken promise and
+/// Simulates one seed. Returns the run's exit code, and a message for each invariant violation and
 /// each unmet expectation.
 fn judge(job: &Job) -> (Code, Vec<String>) {
     match apart::run(&job.path, job.seed, &Extras::default()) {

@@ -1,15 +1,19 @@
-//! Tests the checkers with planted bugs, which are deliberate errors in the nodes. The result shows
-//! how many seeds the checkers need to notice each bug.
+//! Tests the simulator's invariant checkers by enabling planted bugs, which are deliberate defects
+//! in the node code. The output shows how many random seeds must be simulated before the checkers
+//! detect each bug.
 //!
-//! `cargo sim sabotage` plants each bug from the table in [`::sabotage`]. The command simulates the
-//! scenario of the bug with one seed after the other. A try ends when all checkers that must notice
-//! the bug have noticed it. Each try uses new seeds. The median number of seeds shows how soon the
-//! checkers would notice a similar real bug. `cargo sim canary` plants one bug that the checkers
-//! always notice. If the checkers miss this bug, they do not work, and a run without errors proves
-//! nothing.
+//! `cargo sim sabotage` enables, in turn, each bug listed in [`::sabotage`]. Each bug has a
+//! scenario that is designed to expose it. The command simulates the bug's scenario with
+//! consecutive seeds. Each such series of simulations is called a trial. A trial ends when every
+//! checker that is expected to detect the planted bug has reported it. No two trials for the same
+//! bug share a seed. The median number of runs needed to detect a planted bug indicates how quickly
+//! a similar real bug would be found. `cargo sim canary` enables one planted bug that the checkers
+//! should always detect. If `cargo sim canary` fails to detect its bug, the checkers are broken and
+//! a passing simulation proves nothing.
 //!
-//! `cargo sim sabotage --until-caught` makes one short try for each bug. The try begins with the
-//! seed that has shown the bug before. The file [`SEEDS`] contains these seeds.
+//! `cargo sim sabotage --until-caught` is a quick mode that moves on as soon as each bug has been
+//! detected once. To save time, `--until-caught` starts with a seed that is known to expose the
+//! bug. The file [`SEEDS`] lists one known seed for each bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -25,52 +29,58 @@ use super::{Code, complain, parse_bug, say};
 use crate::runtime::held;
 use crate::world::Report;
 
-/// Default value of the option `--tries`.
+/// The default value of the `--tries` option.
 const TRIES: u64 = 20;
-/// Maximum number of seeds in one try. If the checkers still miss the bug, the try has failed.
+/// The maximum number of simulations that one trial runs while searching for a bug. Each simulation
+/// uses a different random seed. A trial fails if the checkers have not detected the planted bug
+/// within this many seeds.
 const SEEDS_MAX: u64 = 40;
-/// Name of the checker that compares the outputs of two processes with the same seed.
+/// The name of the determinism checker, which compares the output of two processes that use the
+/// same seed.
 const DETERMINISM: &str = "S23";
-/// The file with a seed for each planted bug. The checkers notice the bug with this seed.
+/// The file that lists, for each planted bug, a random seed known to expose that bug.
 const SEEDS: &str = "sim/planted/seeds.txt";
 /// The folder that contains the scenario files.
 const FOLDER: &str = "scenarios";
-/// The planted bug and the seed that `cargo sim canary` uses. The checkers notice this bug with
-/// every seed.
+/// `cargo sim canary` enables this bug and runs the simulation with this seed. The checkers detect
+/// this bug with any seed.
 const CANARY: (Bug, u64) = (Bug::DedupOff, 1);
 
 /// The options of `cargo sim sabotage`.
 #[derive(Args, Debug)]
 pub(super) struct Ask {
-    /// Plant only the bug with this name.
+    /// Test only the named bug instead of all deliberately planted bugs.
     #[arg(long, value_name = "NAME", value_parser = parse_bug)]
     bug: Option<Bug>,
-    /// Number of tries for each bug. Each try uses new seeds.
+    /// How many times to repeat the search for each bug. Each search runs the simulation with one
+    /// seed after another until the bug is detected. No two searches for the same bug share a seed.
     #[arg(long, default_value_t = TRIES, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     tries: u64,
-    /// Make only one try for each bug, as `make sim-test` does. The try begins with the seed that
-    /// has shown the bug before.
+    /// Move on to the next planted bug as soon as the current bug has been detected once.
+    /// `make sim-test` uses this mode. The search for each bug starts with a seed that exposed it
+    /// in an earlier run.
     #[arg(long, conflicts_with = "tries")]
     until_caught: bool,
-    /// Write the seeds that have shown the bugs to sim/planted/seeds.txt.
+    /// Save the seed that exposed each bug to sim/planted/seeds.txt.
     #[arg(long, requires = "until_caught")]
     record: bool,
-    /// Print one JSON object per planted bug.
+    /// Print the results as JSON, with one object for each bug that was injected.
     #[arg(long)]
     json: bool,
 }
 
-/// How soon one checker has noticed a planted bug.
+/// Records how quickly one checker detected a planted bug.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 struct Catches {
     checker: String,
-    /// Number of seeds that the checker needed, for each try in which it noticed the bug.
+    /// How many simulations this checker needed to detect the bug. The search is repeated several
+    /// times, and each successful search adds one entry.
     seeds: Vec<u64>,
 }
 
 impl Catches {
-    /// Returns the median number of seeds. From an even number of values, the lower of the two
-    /// middle values is the median.
+    /// Returns the median number of simulation runs that this checker needed to detect the bug. For
+    /// an even number of values, returns the lower of the two middle values.
     fn median(&self) -> Option<u64> {
         let mut sorted = self.seeds.clone();
         sorted.sort_unstable();
@@ -78,19 +88,20 @@ impl Catches {
     }
 }
 
-/// The results of all tries to notice one planted bug.
+/// The results of all detection trials for one planted bug.
 #[derive(Clone, Debug, Serialize)]
 struct Hunt {
     bug: String,
     breaks: String,
     scenario: String,
-    /// Number of tries so far. After the first try in which the checkers miss the bug, there are no
-    /// further tries.
+    /// The number of trials run so far. No further trials are run after a trial fails to detect the
+    /// bug.
     tries: u64,
     checkers: Vec<Catches>,
-    /// Checkers that have noticed the bug although the table of bugs does not require this.
+    /// Additional checkers that detected the bug, although they are not listed as required for this
+    /// bug.
     also: BTreeSet<String>,
-    /// The last seed of the last try.
+    /// The random seed of the most recent simulation run.
     #[serde(skip)]
     last_seed: u64,
 }
@@ -113,13 +124,14 @@ impl Hunt {
         self.checkers.iter().all(|one| one.seeds.len() as u64 == self.tries)
     }
 
-    /// Makes one try: simulates the seeds in order until all required checkers have noticed the
-    /// bug.
+    /// Runs one trial, with one simulation per seed. The trial stops as soon as all the expected
+    /// checkers have detected the bug.
     ///
-    /// * `said`: simulates one seed, and returns the names of the checkers that fail.
-    /// * The function returns the number of simulated seeds. [`Self::is_caught`] tells whether the
-    ///   checkers have noticed the bug.
-    /// * Errors: a simulation has ended without a report.
+    /// * `said`: a callback that simulates one seed. The callback returns the names of the checkers
+    ///   that reported a failure.
+    /// * Returns the number of seeds simulated. Call [`Self::is_caught`] to find out whether the
+    ///   bug was detected.
+    /// * Errors: a simulation exited without producing a report.
     fn try_with(
         &mut self,
         seeds: impl IntoIterator<Item = u64>,
@@ -148,9 +160,10 @@ fn path_of(bug: Bug) -> PathBuf {
     PathBuf::from(FOLDER).join(bug.scenario()).with_extension("toml")
 }
 
-/// Simulates one seed with a planted bug. Returns the names of the checkers that fail.
+/// Simulates one seed with a planted bug enabled. Returns the names of the checkers that reported a
+/// failure.
 ///
-/// Errors: the simulation has ended without a report.
+/// Errors: the simulation exited without producing a report.
 fn said(bug: Bug, seed: u64) -> Result<BTreeSet<String>, String> {
     let path = path_of(bug);
     let extras = Extras { bug: Some(bug.name().to_owned()), log: false };
@@ -161,8 +174,8 @@ fn said(bug: Bug, seed: u64) -> Result<BTreeSet<String>, String> {
     apart::run(&path, seed, &extras).map(|(_, report)| speakers(&report))
 }
 
-/// Returns the names of all checkers that failed in a run, such as `S7` or `V1`. An unmet
-/// expectation of the scenario itself appears as `expect`.
+/// Returns the names of all checkers that reported a failure in a run, such as `S7` or `V1`. An
+/// unmet expectation from the scenario file is listed under the name `expect`.
 fn speakers(report: &Report) -> BTreeSet<String> {
     let unmet = report.unmet.iter().map(|text| match text.split_once(':') {
         Some((name, _)) if name.starts_with('V') => name.to_owned(),
@@ -171,11 +184,12 @@ fn speakers(report: &Report) -> BTreeSet<String> {
     report.violations.iter().map(|(name, _)| name.clone()).chain(unmet).collect()
 }
 
-/// Makes up to `tries` tries to notice a planted bug. Stops after the first try in which the
-/// checkers miss the bug.
+/// Runs up to `tries` trials to measure how quickly the checkers detect a planted bug. If one trial
+/// fails to detect the bug, the remaining trials are skipped.
 ///
-/// * `known`: the seed that the first try begins with.
-/// * Errors: a simulation has ended without a report.
+/// * `known`: a random seed that exposed this bug in the past. The first simulation run uses this
+///   seed.
+/// * Errors: a simulation exited without producing a report.
 fn hunt(bug: Bug, tries: u64, known: Option<u64>) -> Result<Hunt, String> {
     let mut hunt = Hunt::of(bug);
     let mut first = 0;
@@ -191,8 +205,8 @@ fn hunt(bug: Bug, tries: u64, known: Option<u64>) -> Result<Hunt, String> {
     Ok(hunt)
 }
 
-/// Reads the seeds that have shown the planted bugs before. A line contains the name of a bug and a
-/// seed.
+/// Loads the file that lists, for each deliberately planted bug, a random seed known to trigger
+/// that bug. Each line of the file contains a bug name and a seed.
 fn known_seeds() -> BTreeMap<String, u64> {
     let text = std::fs::read_to_string(SEEDS).unwrap_or_default();
     let seed = |line: &str| {
@@ -202,7 +216,7 @@ fn known_seeds() -> BTreeMap<String, u64> {
     text.lines().filter_map(seed).collect()
 }
 
-/// Writes the seeds with which the checkers have noticed the planted bugs.
+/// For each planted bug that was detected, saves the random seed that exposed it.
 fn record<'h>(hunts: impl Iterator<Item = &'h Hunt>) -> Code {
     let mut seeds = known_seeds();
     seeds.retain(|name, _| Bug::ALL.iter().any(|bug| bug.name() == name));
@@ -219,7 +233,7 @@ fn record<'h>(hunts: impl Iterator<Item = &'h Hunt>) -> Code {
     }
 }
 
-/// Plants each bug in turn, and prints which checkers have noticed it.
+/// Enables each planted bug in turn, and prints which checkers detected it.
 pub(super) fn run(ask: &Ask) -> Code {
     let bugs: Vec<Bug> = match &ask.bug {
         Some(bug) => vec![*bug],
@@ -276,7 +290,7 @@ fn head() -> Row {
     ["bug", "checker", "scenario", "caught", "median", "most", "also seen by"].map(str::to_owned)
 }
 
-/// Returns a table row for each checker that must notice the bug.
+/// Returns one table row for each checker that is expected to detect the bug.
 fn rows(hunt: &Hunt) -> Vec<Row> {
     let also: Vec<&str> = hunt.also.iter().map(String::as_str).collect();
     let row = |one: &Catches| {
@@ -296,7 +310,7 @@ fn rows(hunt: &Hunt) -> Vec<Row> {
     hunt.checkers.iter().map(row).collect()
 }
 
-/// Prints a table with aligned columns, with the numbers on the right side of their columns.
+/// Prints a table with aligned columns. Numbers are right-aligned.
 fn print(table: &[Row]) {
     let width = |column: usize| table.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let [bug, checker, scenario, caught, median, most] = [0, 1, 2, 3, 4, 5].map(width);
@@ -308,7 +322,8 @@ fn print(table: &[Row]) {
     }
 }
 
-/// Plants the bug of [`CANARY`], and checks that its checker notices it.
+/// Runs one simulation with a deliberate bug ([`CANARY`]) enabled, and verifies that the expected
+/// checker reports it.
 pub(super) fn canary() -> Code {
     let (bug, seed) = CANARY;
     let checker = bug.catchers()[0];
@@ -335,7 +350,8 @@ pub(super) fn canary() -> Code {
 mod tests {
     use super::*;
 
-    /// Imitates a checker that fails with every seed that is a multiple of `n`.
+    /// Returns a mock simulation in which `checker` reports a failure for every seed that is a
+    /// multiple of `n`.
     fn every(checker: &str, n: u64) -> impl FnMut(u64) -> Result<BTreeSet<String>, String> {
         move |seed| {
             let speaks = seed.is_multiple_of(n);

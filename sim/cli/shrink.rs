@@ -1,10 +1,11 @@
-//! Searches for the smallest scenario that fails in the same way as a given run.
+//! Shrinks a failing simulation to the smallest scenario that still fails in the same way.
 //!
-//! In the given run, the seed determines when the faults occur. The search first writes each fault
-//! with its exact time into the scenario, so that it can remove single faults without changing the
-//! others. The search then removes groups of faults, makes the simulated world smaller, and
-//! shortens the run. The search keeps a change only if the same checker still fails. The result is
-//! a scenario file, which also contains the seed.
+//! Normally, the random seed determines when the simulator injects faults. Shrinking starts by
+//! rewriting the scenario so that it lists every fault explicitly, with an exact time. With
+//! explicit times, the shrinker can remove one fault without shifting the others. Next, the
+//! shrinker removes groups of faults, reduces the size of the simulated network, and shortens the
+//! run. The shrinker keeps a simplification only if the checker that reported the original failure
+//! still reports a failure. The output is a scenario file that also records the seed.
 
 mod steps;
 
@@ -27,12 +28,13 @@ pub(super) struct Ask {
     pub(super) scenario: PathBuf,
     pub(super) seed: u64,
     pub(super) bug: Option<Bug>,
-    /// The checker that must also fail with the smaller scenario. Default: the first checker that
-    /// fails.
+    /// The name of an invariant checker. The minimized scenario must reproduce a violation of this
+    /// invariant. Defaults to the first invariant that the original scenario violates.
     pub(super) checker: Option<String>,
-    /// The file for the smallest scenario. Default: a new file in the folder of the given scenario.
+    /// The file to write the minimized scenario to. Defaults to a new file in the same folder as
+    /// the original scenario.
     pub(super) out: Option<PathBuf>,
-    /// Maximum number of runs during the search for a smaller scenario.
+    /// The maximum number of simulation runs to spend on shrinking the scenario.
     pub(super) runs: u32,
 }
 
@@ -41,13 +43,14 @@ struct Hunt {
     folder: PathBuf,
     seed: u64,
     bug: Option<String>,
-    /// The checker that must also fail with the smaller scenario.
+    /// The name of the checker that reported the violation. A simplified scenario is kept only if
+    /// the same checker reports a violation again.
     checker: String,
-    /// Number of runs during this search so far, at most `runs_max`.
+    /// The number of simulation runs used so far, at most `runs_max`.
     runs: u32,
     runs_max: u32,
-    /// The smallest scenario so far with which the checker still fails. The field `report` contains
-    /// the result of the run with this scenario.
+    /// The smallest scenario found so far that still reproduces the failure. The `report` field
+    /// holds the result of simulating this scenario.
     best: Scenario,
     report: Report,
 }
@@ -82,8 +85,7 @@ fn shrink(ask: &Ask) -> Result<Code, String> {
         report: Report::default(),
     };
     let result = hunt.all(&plain, ask);
-    // Ignore an error during the removal of the temporary folder, because remaining files do no
-    // harm.
+    // Ignore any error when removing the temporary folder, because leftover files are harmless.
     let _ = fs::remove_dir_all(&hunt.folder);
     result
 }
@@ -128,9 +130,10 @@ impl Hunt {
         Ok(Code::Fine)
     }
 
-    /// Simulates a smaller scenario, and returns the report.
+    /// Simulates a candidate scenario and returns the run's report.
     ///
-    /// Errors: the simulation has ended without a report, or the scenario file cannot be written.
+    /// Errors: the simulation exited without producing a report, or the scenario file could not be
+    /// written.
     fn judge(&mut self, scenario: &Scenario) -> Result<Report, String> {
         self.runs += 1;
         let path = self.folder.join("candidate.toml");
@@ -140,8 +143,8 @@ impl Hunt {
         apart::run(&path, self.seed, &extras).map(|(_, report)| report)
     }
 
-    /// Simulates a smaller scenario, and returns whether the checker still fails. If the checker
-    /// fails, this scenario replaces the smallest scenario so far.
+    /// Simulates a simplified scenario and returns whether it still reproduces the failure. A
+    /// scenario that reproduces the failure is stored in `self.best`.
     fn try_out(&mut self, candidate: Scenario) -> Result<bool, String> {
         let usable =
             candidate.to_toml().is_ok_and(|text| Scenario::parse("candidate", &text).is_ok());
@@ -162,8 +165,8 @@ impl Hunt {
         Ok(fails)
     }
 
-    /// Removes all faults that the failure does not need. The search tries large groups of faults
-    /// first, and single faults last.
+    /// Removes every injected fault that is not needed to reproduce the failure. The shrinker tries
+    /// removing large groups of faults first and individual faults last.
     fn drop_faults(&mut self) -> Result<(), String> {
         let mut group = self.best.fault.len();
         while group > 0 {
@@ -181,11 +184,13 @@ impl Hunt {
         Ok(())
     }
 
-    /// Makes the simulated world smaller and the run shorter, as long as the checker still fails.
+    /// Shrinks the scenario one step at a time, for example by removing devices or reducing the
+    /// duration. If a change to the scenario makes the failure disappear, the change is discarded.
     fn narrow(&mut self) -> Result<(), String> {
         let mut place = 0;
-        // Each step is repeated until it no longer makes the scenario smaller. For example, the
-        // search halves the number of devices several times.
+        // Work through the list of ways to make the scenario smaller. Repeat each shrinking step
+        // until the scenario stops changing or the simulation stops failing. For example, the
+        // shrinker might halve the number of devices several times in a row.
         while let Some(candidate) = steps::step(&self.best, &self.report, place) {
             let same = candidate == self.best;
             if same || !self.try_out(candidate)? {
@@ -225,7 +230,7 @@ impl Hunt {
     }
 }
 
-/// Returns the name of the first checker that has failed in a run.
+/// Returns the name of the first checker that reported a failure in a run.
 fn first_checker(report: &Report) -> Option<String> {
     let violated = report.violations.first().map(|(name, _)| name.clone());
     let unmet = || {
@@ -235,7 +240,7 @@ fn first_checker(report: &Report) -> Option<String> {
     violated.or_else(unmet)
 }
 
-/// Breaks a text into comment lines for a scenario file.
+/// Wraps text into comment lines for a scenario file.
 fn wrapped(text: &str) -> String {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {

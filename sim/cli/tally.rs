@@ -1,4 +1,4 @@
-//! Adds up the results of many runs, and prints the sums as a table.
+//! Aggregates the results of many simulation runs and prints the totals as a table.
 
 use std::fs;
 use std::io;
@@ -12,28 +12,28 @@ use super::{Code, complain, say};
 use crate::marks::Mark;
 use crate::world::Report;
 
-/// The results of one scenario with a range of seeds.
+/// The results of simulating one scenario with a range of seeds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Tally {
     /// Path of the scenario file.
     scenario: String,
-    /// The seeds with which the scenario was simulated. The end of the range is not included.
+    /// The seeds with which the scenario was simulated. The end of the range is exclusive.
     seeds: Range<u64>,
-    /// Number of runs that have ended with a report.
+    /// The number of runs that completed and produced a report.
     pub(super) done: u64,
-    /// Seeds with which a promise of the network server was broken.
+    /// The random seeds of the runs that violated an invariant.
     violated: Vec<u64>,
-    /// Seeds with which no promise was broken, but an expected event did not happen.
+    /// The seeds of runs that violated no invariant but failed to produce an expected event.
     unmet: Vec<u64>,
-    /// Seeds whose run has ended without a report.
+    /// The random seeds of the runs that exited without producing a report.
     pub(super) without_report: Vec<u64>,
-    /// Number of seeds that were simulated in two processes.
+    /// The number of seeds that were simulated twice, in separate processes, to check determinism.
     pub(super) doubles: u64,
-    /// Seeds for which two processes gave different outputs.
+    /// The random seeds for which the two processes produced different output.
     pub(super) differ: Vec<u64>,
-    /// CPU time of all runs together, in seconds.
+    /// The total CPU time of all runs, in seconds.
     pub(super) cpu_s: f64,
-    /// The sum of the reports of all runs.
+    /// The statistics from all run reports, added together.
     sum: Report,
 }
 
@@ -64,7 +64,7 @@ impl Tally {
         }
     }
 
-    /// Returns a line of text about the speed of the simulator.
+    /// Returns a one-line summary of the simulator's speed.
     pub(super) fn speed(&self) -> String {
         let (simulated, cpu) = (self.sum.simulated_s, self.cpu_s.max(0.01));
         format!(
@@ -77,7 +77,7 @@ impl Tally {
         )
     }
 
-    /// Returns a line of text with the numbers of successful and failed runs.
+    /// Returns a one-line summary of how many runs completed and how many failed.
     pub(super) fn verdict(&self) -> String {
         let mut line = format!("{} seeds: {} violations", self.done, self.violated.len());
         for (count, what) in [
@@ -107,7 +107,7 @@ impl Tally {
         }
     }
 
-    /// Writes the results to a file, which appears under its name only when it is complete.
+    /// Writes the results to a file atomically, using a temporary file and a rename.
     pub(super) fn write(&self, file: &Path) -> io::Result<()> {
         let temporary = file.with_extension("new");
         fs::write(&temporary, serde_json::to_vec_pretty(self)?)?;
@@ -115,10 +115,12 @@ impl Tally {
     }
 }
 
-/// Prints one table for all result files in a folder.
+/// Prints a combined summary table for all result files in a folder.
 ///
-/// * `each`: how often each kind of fault must have occurred in all runs together. If `each` is 1
-///   or more, the runs must also have reached every mark, which is a rare situation.
+/// * `each`: the minimum number of times that each type of fault must have been injected, summed
+///   over all runs. A nonzero minimum also turns on a second check: every rare situation that the
+///   simulator tracks must have occurred at least once. `cargo sim marks` lists the rare situations
+///   that the simulator tracks.
 pub(super) fn table(folder: &Path, each: u64) -> Code {
     let tallies = match read(folder) {
         Ok(tallies) if tallies.is_empty() => {
@@ -166,7 +168,10 @@ pub(super) fn table(folder: &Path, each: u64) -> Code {
     code
 }
 
-/// Prints a table column with counts. Returns the names of all rows whose count is below `least`.
+/// Prints a table that shows how often each of the given events (`names`) occurred in the
+/// simulation runs. This function prints two of the summary's tables: one for injected faults, and
+/// one for the rare situations that the simulator tracks. Returns the names of all table rows whose
+/// count is below `least`.
 fn counts<'a>(
     head: &str,
     names: impl Iterator<Item = &'a str>,

@@ -1,18 +1,21 @@
-//! Checks each answer and each event that a simulated client gets. The checker knows three rules:
+//! Checks every API response and event that a simulated client receives. The checker enforces three
+//! consistency rules:
 //!
-//! * *No phantoms*: a client sees only values that were written or sent before, and that the server
-//!   has not refused.
-//! * *Monotonic reads*: after a client has seen a newer value of an object, it never sees an older
-//!   one. On each connection, a client gets the events in the order of their positions in the event
-//!   feed.
-//! * *Its own writes*: after the server has acknowledged a write, the writing client sees this
-//!   write or a later one.
+//! * *No phantoms*: every value that a client sees must already have been written or sent by
+//!   someone. A client never sees the value of a rejected write.
+//! * *Monotonic reads*: after a client has seen one value of an object, the client never sees an
+//!   older value. Within one connection to an event feed, a client receives the events in feed
+//!   order.
+//! * *Read your writes*: after the server acknowledges a write, the client that made it always
+//!   reads that value or a newer one.
 //!
-//! Each write has a unique value, so each value shows from which write it comes. Write A counts as
-//! older than write B only if A had certainly taken effect before the call of B. A write has
-//! certainly taken effect when the server acknowledges it, or when a client reads its value. If two
-//! writes may have overlapped in time, the checker accepts both orders. Each reported error is
-//! therefore a real error. The module [`super::linear`] checks whether *all* answers fit one order.
+//! Every write uses a unique value, so a value that is read identifies the write that produced it.
+//! Write A is considered older than write B only if A provably took effect before B was requested.
+//! Two things prove that a write has taken effect: the server acknowledges the write, or a client
+//! reads the written value. If two writes might have overlapped in time, the checker accepts either
+//! order. The checker never guesses the order of two writes, so it reports no false positives. The
+//! module [`super::linear`] checks linearizability: whether *all* responses are consistent with a
+//! single order of operations.
 //!
 //! Source: Terry et al., "Session guarantees for weakly consistent replicated data", 1994.
 
@@ -30,58 +33,64 @@ use registers::Registers;
 
 use super::{Answer, CallId, HistoryEvent, Question};
 
-/// An action or observation of a simulated client. The facts of a client must be reported in the
-/// order in which they happened.
+/// An action or observation by a simulated client, such as sending an API request or receiving an
+/// uplink. A client's actions and observations must be passed to the checker in chronological
+/// order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientFact {
-    /// A simulated client calls the API, or gets its answer.
+    /// A simulated client sends an API request or receives the response.
     Call(HistoryEvent),
-    /// A device has sent an uplink, or a client has published an MQTT message. A client can receive
-    /// the uplink or message only after this fact.
+    /// A device has sent an uplink, or a client has published an MQTT message. The checker reports
+    /// an error if a client receives an uplink or message that nobody has sent yet.
     Sent {
-        /// The device that has sent the uplink, or the topic of the message.
+        /// The device that sent the uplink, or the topic of the MQTT message.
         key: String,
-        /// Content of the uplink or message. A repeated uplink or message has the same content.
+        /// The payload of the uplink or MQTT message. A retransmitted uplink or message has the
+        /// same payload as the original.
         value: String,
     },
-    /// A client connects to an event feed. This connection replaces the client's previous
-    /// connection to the same feed.
+    /// A client connects to an event feed, which is a stream of uplinks or MQTT messages from the
+    /// server. If the client reconnects to the same event stream, the new connection replaces the
+    /// old one.
     FeedOpened {
         /// Name of the simulated client.
         client: String,
         /// Name of the event feed.
         feed: String,
-        /// The position after which the event feed must continue, if the client has requested one.
+        /// If the client is resuming the event stream, it asks only for events after this position.
         after: Option<u64>,
     },
-    /// A client gets an uplink or a message from an event feed.
+    /// A client receives an uplink or an MQTT message from one of the server's event streams
+    /// (feeds).
     Shown {
         /// Name of the simulated client.
         client: String,
         /// Name of the event feed.
         feed: String,
-        /// Position of the event in the event feed. `None` if the event feed has no positions, and
-        /// can therefore repeat events.
+        /// The position of the event in the stream, or `None` if the stream does not number its
+        /// events. A stream that does not number its events is allowed to deliver the same event
+        /// more than once.
         cursor: Option<u64>,
-        /// The device that has sent the uplink, or the topic of the message.
+        /// The device that sent the uplink, or the topic of the MQTT message.
         key: String,
-        /// Content of the uplink or message.
+        /// The payload of the uplink or MQTT message.
         value: String,
     },
 }
 
-/// A write to an object, with the earliest and the latest time at which it may have taken effect.
+/// A write that a client requested through the API. The checker tracks the earliest and latest time
+/// at which the write could have taken effect.
 #[derive(Clone, Debug)]
 struct Write {
     client: String,
-    /// Earliest time at which the write may have taken effect.
+    /// The earliest time at which the write could have taken effect.
     call: Duration,
-    /// Latest time at which the write may have taken effect. `None` if nothing shows that the write
-    /// has taken effect.
+    /// The latest time at which the write could have taken effect, or `None` if there is no
+    /// evidence yet that it took effect.
     by: Option<Duration>,
-    /// Whether the server has refused the write.
+    /// Whether the server rejected the write.
     refused: bool,
-    /// Name of the first client that has seen the written value.
+    /// The name of the first client that saw the written value.
     shown_to: Option<String>,
 }
 
@@ -95,46 +104,50 @@ impl Write {
         self.by = Some(self.by.map_or(at, |by| by.min(at)));
     }
 
-    /// Returns whether the write has certainly taken effect before the time `at`.
+    /// Returns whether the write is known to have taken effect before the time `at`.
     fn is_before(&self, at: Duration) -> bool {
         self.by.is_some_and(|by| by < at)
     }
 
-    /// Records that a client has seen the written value. Returns an error text if the server had
-    /// refused the write.
+    /// Records that a client has read the value stored by this write. Returns an error message if
+    /// the client has read a value that the server refused to write.
     fn shown(&mut self, client: &str) -> Option<&'static str> {
         self.shown_to.get_or_insert_with(|| client.to_owned());
         self.refused.then_some("which was refused")
     }
 
-    /// Records that the server has refused this write. Returns the name of a client that has
-    /// already seen the written value, if any.
+    /// Records that the server rejected this write. Returns the name of a client that has already
+    /// seen the written value, if any.
     fn refuse(&mut self) -> Option<&str> {
         self.refused = true;
         self.shown_to.as_deref()
     }
 }
 
-/// An API call without an answer so far.
+/// An API call that is still waiting for its response.
 #[derive(Clone, Debug)]
 struct Call {
     id: CallId,
     client: String,
     key: String,
     at: Duration,
-    /// Number of the call in the sequence of all calls and answers. A client that calls the API
-    /// knows only the answers with lower numbers.
+    /// The position of this request in the global sequence of all requests and responses. The
+    /// checker uses this number to work out which responses reached the client before this request
+    /// was sent.
     turn: u64,
     question: Question,
 }
 
-/// How a client has learnt something about an object. If a later answer contradicts this knowledge,
-/// the variant shows which rule is broken.
+/// Says how a client learned the state of an object: by reading it, or by writing it. This
+/// distinction determines which consistency rule a stale API response violates. A response that is
+/// older than the client's previous read violates "monotonic reads". A response that is older than
+/// the client's own write violates "read your writes". The error message reports which rule was
+/// violated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum How {
-    /// The client has seen this in an answer.
+    /// The client saw the object's state in an API response.
     Saw(String),
-    /// The client has made this change, and the server has acknowledged it.
+    /// The client made a change to the object, and the server acknowledged the change.
     Wrote(String),
 }
 
@@ -147,14 +160,14 @@ impl fmt::Display for How {
     }
 }
 
-/// Checks each answer and each event as soon as a simulated client gets it.
+/// Checks each API response and event as soon as a simulated client receives it.
 #[derive(Clone, Debug)]
 pub struct ClientOracle {
     calls: BTreeMap<CallId, Call>,
     registers: Registers,
     queues: Queues,
     sent: BTreeMap<String, BTreeSet<String>>,
-    /// For each client and event feed: the last position that the client has seen.
+    /// The position of the last event that each client received, keyed by client and event stream.
     cursors: BTreeMap<(String, String), u64>,
     turn: u64,
 }
@@ -162,7 +175,8 @@ pub struct ClientOracle {
 impl ClientOracle {
     /// Creates the checker at the start of a run.
     ///
-    /// * `hands_out`: whether the server takes downlinks out of the queues to send them to devices.
+    /// * `hands_out`: true if the server will transmit queued downlinks in this run. If the server
+    ///   transmits downlinks, items can disappear from a queue even though no client deleted them.
     pub fn new(hands_out: bool) -> Self {
         Self {
             calls: BTreeMap::new(),
@@ -174,8 +188,8 @@ impl ClientOracle {
         }
     }
 
-    /// Records the next fact about a client. Returns an error text for each contradiction with
-    /// earlier facts.
+    /// Adds one event to the history, such as an API call that a client has just made. Returns one
+    /// error message for each inconsistency with the history recorded so far.
     pub fn observe(&mut self, fact: &ClientFact) -> Vec<String> {
         self.turn += 1;
         match fact {

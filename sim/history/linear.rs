@@ -1,10 +1,13 @@
-//! Checks whether one order of all operations on an object explains all their answers.
+//! A linearizability checker. Clients call the API concurrently, but the responses must look as if
+//! the server had run the calls one at a time.
 //!
-//! The search builds the order step by step, and goes one step back when no operation can follow.
-//! An operation must come after all operations that had ended before its call. The search remembers
-//! which operations it has placed, and the state after them. The search never continues twice from
-//! the same operations and the same state. An operation without an answer can have any position
-//! after its call, or be left out.
+//! The checker uses depth-first search to find an order of the API calls that explains every
+//! response. The search adds one call at a time, and backtracks at a dead end. If operation A
+//! returned before operation B was invoked, A must precede B in the sequential order. Two different
+//! orders of the same API calls often leave a resource in the same state. The checker memoizes its
+//! search: if the same set of calls leads to the same state again, that branch is skipped. An
+//! operation that never received a response might have taken effect at any time after it was
+//! invoked, or not at all.
 //!
 //! Source: Wing and Gong, "Testing and verifying concurrent objects", 1993; Lowe, "Testing for
 //! linearizability", 2017.
@@ -15,36 +18,39 @@ use std::time::Duration;
 
 use super::model::Model;
 
-/// Maximum number of operations on one object that are checked. The answers after the first
-/// unchecked call are ignored.
+/// The maximum number of operations that are checked per object. Any further operations are not
+/// checked, but one of them might overtake a checked operation that is still in flight. The checker
+/// therefore ignores all responses that arrive after the first unchecked operation has started.
 pub const OPERATIONS_MAX: usize = 2_000;
-/// Maximum number of calls to the model before the search gives up.
+/// The maximum number of search steps before the linearizability check gives up. In each step, the
+/// checker tests whether one API call could come next in the sequential order.
 pub const STEPS_MAX: u64 = 500_000;
-/// Maximum number of operations in each list of an explanation.
+/// The maximum number of operations printed in each section of a failure report.
 const SHOWN_MAX: usize = 6;
 
-/// An API call about one object, with its answer.
+/// An API call together with its response. Each API call reads or changes exactly one resource,
+/// such as a device or a downlink queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<I, O> {
-    /// Name of the client that has called the API.
+    /// The name of the client that made the API call.
     pub client: String,
-    /// Name of the object to which the API call refers.
+    /// The name of the object that the API call targets.
     pub key: String,
-    /// Virtual time at which the client has called the API.
+    /// The simulated time at which the client sent the request.
     pub call: Duration,
-    /// The server's answer, or `None` without an answer. An unanswered operation may take effect
-    /// later or never.
+    /// The server's response, or `None` if no response arrived. An operation without a response
+    /// might take effect later, or never.
     pub ret: Option<Return<O>>,
-    /// The operation that the client has requested.
+    /// The operation that the client requested.
     pub input: I,
 }
 
-/// The server's answer to an API call.
+/// The server's response to an API call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Return<O> {
-    /// Virtual time at which the answer has arrived.
+    /// The simulated time at which the response arrived.
     pub at: Duration,
-    /// Content of the answer. A refusal also counts as an answer.
+    /// The content of the response, which can be a success or a rejection.
     pub output: O,
 }
 
@@ -61,22 +67,25 @@ impl<I: fmt::Debug, O: fmt::Debug> fmt::Display for Operation<I, O> {
     }
 }
 
-/// The result of the search for an order that explains all answers.
+/// The result of a linearizability check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// One order of the operations explains all answers.
+    /// The history is linearizable: running the operations one at a time in some order would
+    /// produce all the observed responses.
     Linearizable {
-        /// Number of calls to the model during the search.
+        /// The number of times that the checker evaluated an operation against the reference model.
         steps: u64,
     },
-    /// No order of the operations explains all answers.
+    /// The history is not linearizable: no sequential order of the operations produces the observed
+    /// responses.
     Broken(Explanation),
-    /// The search has ended without a result. An undecided search must not count as a success.
+    /// The checker gave up without a verdict, because it reached one of its limits. An inconclusive
+    /// check must not be treated as a pass.
     Undecided {
-        /// The limit that ended the search.
+        /// The limit that stopped the check.
         limit: Limit,
-        /// The longest valid order that the search has found, if it has ended because of
-        /// [`Limit::Steps`].
+        /// Describes how far the checker got in its search for a valid sequence of API calls.
+        /// Present only if the check stopped at [`Limit::Steps`].
         so_far: Option<Explanation>,
     },
 }
@@ -94,35 +103,43 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// The limit that has ended a search without a result.
+/// The limit that stopped a linearizability check before it reached a conclusion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Limit {
-    /// The search has stopped because there are too many possible orders. The value is the number
-    /// of calls to the model.
+    /// The check gave up because there were too many possible orderings of the operations. This
+    /// variant holds the limit on the number of search steps.
     #[error("{0} questions to the model did not suffice")]
     Steps(u64),
-    /// The object has too many operations, so only the first ones were checked. The checked
-    /// operations are linearizable. The value is the number of operations on the object.
+    /// Too many operations were performed on the object, so only the earliest were checked. The
+    /// operations that were checked are linearizable. The value is the total number of operations
+    /// on the object.
     #[error("{0} operations, of which the first {OPERATIONS_MAX} fit together")]
     Operations(usize),
-    /// Some API calls were not checked, because the run uses too many objects. The value is the
-    /// number of unchecked calls.
+    /// The simulation accessed more API resources (such as devices) than the checker can track, so
+    /// some resources were not checked at all. This variant holds the number of API calls that were
+    /// left out of the linearizability check.
     #[error("{0} calls about keys that were not taken down")]
     Keys(usize),
 }
 
-/// The longest valid order that the search has found, and the operations that cannot follow.
+/// Diagnostics for a failed or inconclusive linearizability check. The checker tries to put the API
+/// calls in an order that explains every response. This type describes the longest valid order that
+/// the checker found, and the calls that could not follow it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
-    /// Number of operations that have an answer.
+    /// The number of operations that received a response.
     pub answered: usize,
-    /// Number of answered operations in the longest valid order.
+    /// The number of responses in the longest valid sequence of API calls that the checker found.
     pub placed: usize,
-    /// The last operations of the longest valid order, as text.
+    /// The last few API calls that the checker managed to put in a valid order, formatted for
+    /// display.
     pub last: Vec<String>,
-    /// The model's state after the longest valid order, as text.
+    /// The state that the resource (such as a device) was in when the checker got stuck, formatted
+    /// for display.
     pub state: String,
-    /// The operations that should be next, but whose answers are impossible in this state.
+    /// The API calls on which the checker got stuck. Judging by the timestamps, the server could
+    /// have run any of these calls next. However, their responses are impossible for a resource in
+    /// the state shown in `state`.
     pub stuck: Vec<String>,
 }
 
@@ -141,14 +158,13 @@ impl fmt::Display for Explanation {
     }
 }
 
-/// Looks for an order of these operations that explains all their answers. Before the first
-/// operation, the object is in the state `start`.
+/// Checks whether `operations` are linearizable, meaning that some sequential order of them
+/// produces all the observed responses. `start` is the object's state before the first operation.
 pub fn check<M: Model>(start: &M::State, operations: &[Operation<M::Input, M::Output>]) -> Verdict {
     check_within::<M>(start, operations, STEPS_MAX)
 }
 
-/// Does the same as [`check`], but with at most `steps_max` calls to the model instead of
-/// [`STEPS_MAX`].
+/// Like [`check`], but gives up after `steps_max` search steps instead of [`STEPS_MAX`].
 pub fn check_within<M: Model>(
     start: &M::State,
     operations: &[Operation<M::Input, M::Output>],
@@ -156,7 +172,10 @@ pub fn check_within<M: Model>(
 ) -> Verdict {
     let mut sorted: Vec<_> = operations.iter().collect();
     sorted.sort_by_key(|operation| operation.call);
-    // Ignore all answers after the first unchecked call, because they can depend on this call.
+    // The checker examines only the first `OPERATIONS_MAX` operations. An unchecked operation might
+    // have overtaken a checked operation that was still in flight, and changed its response. To
+    // avoid false positives, ignore all responses that arrive after the first unchecked operation
+    // has started.
     let end = sorted.get(OPERATIONS_MAX).map(|operation| operation.call);
     sorted.truncate(OPERATIONS_MAX);
     let answer = |operation: &Operation<M::Input, M::Output>| {
@@ -171,14 +190,17 @@ pub fn check_within<M: Model>(
     verdict
 }
 
-/// A set of numbers, which needs little memory if it contains most numbers up to its maximum. Two
-/// sets with the same numbers are always equal, whatever the order of insertion.
+/// A bit set that uses little memory when it contains a long unbroken run of integers starting
+/// at 0. Two sets with the same members always compare equal, regardless of insertion order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Bits {
-    /// The set contains all numbers below `64 * full`.
+    /// The bitmap is divided into 64-bit words. To save memory, all-ones words at the start of the
+    /// bitmap are not stored. This field counts those leading all-ones words. For example,
+    /// `full == 2` means that the set contains every integer from 0 to 127.
     full: usize,
-    /// Contains one bit for each number from `64 * full` on. The last element of `words` is never
-    /// 0, so that equal sets have equal fields.
+    /// The rest of the bitmap, after the leading all-ones words. Bit `i` of `words[0]` represents
+    /// the integer `64 * self.full + i`. The last element of `words` is never 0, so that equal sets
+    /// have identical representations.
     words: Vec<u64>,
 }
 
@@ -208,15 +230,16 @@ impl Bits {
     }
 }
 
-/// Index of an operation, either in the list of answered operations or in the list of open
-/// operations. An open operation has no answer.
+/// A reference to an operation, stored as an index into one of two lists. `Answered` holds an index
+/// into `Search::answered`, the operations that received a response. `Open` holds an index into
+/// `Search::open`, the operations that never received a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pick {
     Answered(usize),
     Open(usize),
 }
 
-/// The operations that the search has already put into the order.
+/// The set of API calls that the linearizability search has put in order so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Placed {
     answered: Bits,
@@ -240,25 +263,30 @@ impl Placed {
     }
 }
 
-/// An operation with its answer.
+/// An operation that received a response.
 struct Answered<'a, M: Model> {
     operation: &'a Operation<M::Input, M::Output>,
     ret: &'a Return<M::Output>,
-    /// The operation with simplified names ([`Model::simplified`]).
+    /// The request, as simplified by [`Model::simplified`]. Values that cannot affect the
+    /// linearizability check are replaced with a placeholder.
     input: M::Input,
 }
 
-/// An operation without an answer.
+/// An operation that never received a response.
 struct Open<'a, M: Model> {
     operation: &'a Operation<M::Input, M::Output>,
-    /// The operation with simplified names ([`Model::simplified`]).
+    /// The request, as simplified by [`Model::simplified`]. Values that cannot affect the
+    /// linearizability check are replaced with a placeholder.
     input: M::Input,
-    /// Index of the previous open operation with the same input. Open operations with the same
-    /// input have the same effect, so the search places the earliest of them first.
+    /// The index of the previous identical request in the list of unanswered requests, if there is
+    /// one. If two identical requests both went unanswered, the outcome is the same whichever one
+    /// the server ran first. The checker therefore assumes that the server ran such duplicates in
+    /// the order in which they were sent.
     twin: Option<usize>,
 }
 
-/// For each operation: the operations that must have come earlier, as the recorded answers show.
+/// Records which API calls must precede others, judging by the server's responses. Each operation
+/// has a list of the operations that must come before it.
 struct Earlier {
     answered: Vec<Vec<Pick>>,
     open: Vec<Vec<Pick>>,
@@ -285,14 +313,16 @@ fn earlier<M: Model>(
     earlier
 }
 
-/// A step of the search, with the last placed operation and the operations that can follow.
+/// A stack frame of the depth-first search. Each stack frame holds the API call that the search has
+/// just chosen, and the untried candidates for the next call.
 struct Frame<S> {
     pick: Option<Pick>,
     placed: Placed,
     next: std::vec::IntoIter<(Pick, S)>,
 }
 
-/// The longest valid order that the search has found so far.
+/// The longest valid sequence of API calls that the search has found so far. Only calls that
+/// received a response count towards the length of a sequence.
 struct Best<S> {
     picks: Vec<Pick>,
     answered: usize,
@@ -301,13 +331,13 @@ struct Best<S> {
 }
 
 struct Search<'a, M: Model> {
-    /// The operations with an answer, sorted by the time of their call.
+    /// The operations that received a response, sorted by invocation time.
     answered: Vec<Answered<'a, M>>,
-    /// The operations without an answer, sorted by the time of their call.
+    /// The operations that never received a response, sorted by invocation time.
     open: Vec<Open<'a, M>>,
     earlier: Earlier,
-    /// All sets of placed operations that the search has tried, each with the state after these
-    /// operations.
+    /// The memoization table of the depth-first search. Each entry records which API calls have
+    /// been applied and which state they produced.
     tried: BTreeSet<(Placed, M::State)>,
     steps: u64,
     steps_max: u64,
@@ -377,11 +407,12 @@ impl<'a, M: Model> Search<'a, M> {
         Verdict::Broken(self.explain(&best))
     }
 
-    /// Returns the answered operations that can be next in the order. An operation can be next if
-    /// the order already contains all operations that ended before its call.
+    /// Returns the API calls that the server could have run next, judging only by their timestamps.
+    /// Only calls that received a response are considered. If call A returned before call B was
+    /// invoked, the search must apply A before B.
     ///
-    /// The operations are sorted by the time of their answers. The second result is the time of the
-    /// earliest answer.
+    /// The list is sorted by the time at which each response arrived. The function also returns the
+    /// earliest of these arrival times.
     fn ready(&self, placed: &Placed) -> (Vec<usize>, Duration) {
         let mut ready = Vec::new();
         let mut end = Duration::MAX;
@@ -399,8 +430,9 @@ impl<'a, M: Model> Search<'a, M> {
         (ready, end)
     }
 
-    /// Returns each operation that can be next in the order, with the state after it. Answered
-    /// operations come first, sorted by the time of their answers.
+    /// Returns the API calls that the server could have run next, after the calls in `placed`. For
+    /// each API call, the list also holds the resource's state after the call. The returned list
+    /// starts with the operations that received a response, sorted by response time.
     fn next(&mut self, placed: &Placed, state: &M::State) -> Vec<(Pick, M::State)> {
         let (ready, end) = self.ready(placed);
         let mut next = Vec::new();
@@ -412,8 +444,10 @@ impl<'a, M: Model> Search<'a, M> {
             self.steps += 1;
             let Some(after) = M::answered(state, input, &ret.output) else { continue };
             if after == *state && M::does_nothing(&ret.output) {
-                // This operation changes nothing, so the search can put it next without trying any
-                // other operation. The documentation of [`Model`] gives the reason.
+                // This operation leaves the state unchanged, so it cannot affect the results of
+                // other operations. It is therefore safe to put this operation next in the order
+                // and skip all other candidates. The documentation of [`Model`] explains why this
+                // shortcut is valid.
                 return vec![(Pick::Answered(at), after)];
             }
             next.push((Pick::Answered(at), after));

@@ -1,15 +1,18 @@
-//! S9, one consistent API: all answers that API clients get must fit a single order of all API
-//! calls. After the server has confirmed a change, every later answer must show the change.
+//! Checks invariant S9, "one consistent API". The responses that clients receive must be consistent
+//! with a single sequential order of all API calls. After the server has acknowledged a change,
+//! every later response must reflect that change.
 //!
-//! * [`Book`] records all API calls about each device, gateway, application and downlink queue. At
-//!   the end of a run, the [`Book`] checks whether one order explains the answers ([`linear`]).
-//! * [`ClientOracle`] checks each answer and each event as soon as a client gets it. A client must
-//!   not see invented data, must not go back to older data, and must see its own writes.
-//! * [`Register`] and [`Queue`] are models of correct objects, with which the real answers are
-//!   compared.
+//! * A [`Book`] stores the history of API calls for each device, gateway, application and downlink
+//!   queue. At the end of a run, [`Book`] checks that the recorded calls are linearizable (see
+//!   [`linear`]).
+//! * [`ClientOracle`] checks each response and event as soon as a client receives it. A client must
+//!   never see data that nobody wrote, must never see older data after newer data, and must see its
+//!   own writes.
+//! * [`Register`] and [`Queue`] are reference models that define the correct responses. The
+//!   server's actual responses are compared against these models.
 //!
-//! The simulated clients report each API call and each answer to this module. The module uses
-//! neither a clock nor a runtime.
+//! The simulated clients report every API request and response to this module. This module uses
+//! neither a clock nor an async runtime.
 
 mod client;
 pub mod linear;
@@ -26,38 +29,42 @@ pub use linear::{Explanation, Limit, Operation, Return, Verdict};
 pub use model::{Model, Register, RegisterInput, RegisterOutput};
 pub use queue::{Item, Queue, QueueInput, QueueOutput, QueueState};
 
-/// Maximum number of objects whose API calls a [`Book`] records. API calls about further objects
-/// are not checked.
+/// The maximum number of objects (devices, gateways, applications and downlink queues) for which a
+/// [`Book`] records API calls. If clients use more objects than this, the API calls on the excess
+/// objects are neither recorded nor checked.
 const KEYS_MAX: usize = 1_000;
-/// Maximum number of API calls that a [`Book`] records for one object. The last recorded call is
-/// not checked, but marks the end of the checked part.
+/// The maximum number of API calls recorded per object. To limit its work, the linearizability
+/// checker examines only the first `OPERATIONS_MAX` calls on an object. An unchecked call might
+/// overtake a checked call that is still in flight, and change its response. The checker therefore
+/// ignores all responses that arrive after the first unchecked call has started. That call is
+/// recorded too, so that the checker knows its start time.
 const KEPT_MAX: usize = linear::OPERATIONS_MAX + 1;
 
-/// Identifies an API call. The code that calls [`Book::observe`] must give each API call of a run a
-/// new number.
+/// Identifies an API call. Each ID passed to [`Book::observe`] must refer to only one API call in
+/// the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId(pub u64);
 
-/// The request of an API call.
+/// An API request made by a simulated client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// A request about a device, gateway or application.
+    /// A request that targets a device, gateway or application.
     Register(RegisterInput),
-    /// A request about a device's downlink queue.
+    /// A request that targets a device's downlink queue.
     Queue(QueueInput),
 }
 
-/// The answer to an API call.
+/// The response to an API call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// An answer about a device, gateway or application.
+    /// The response to a request that targets a device, gateway or application.
     Register(RegisterOutput),
-    /// An answer about a device's downlink queue.
+    /// The response to a request that targets a device's downlink queue.
     Queue(QueueOutput),
 }
 
-/// The beginning or the end of an API call. These events must be reported in the order in which
-/// they happened.
+/// An event that marks the invocation or the completion of an API call. These events must be
+/// reported in chronological order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HistoryEvent {
     /// A simulated client calls the API.
@@ -66,22 +73,23 @@ pub enum HistoryEvent {
         call: CallId,
         /// Name of the simulated client.
         client: String,
-        /// The object of the request, for example "gateway 5e1f000000020001". All requests about
-        /// one object must have the same type: [`Question::Register`] or [`Question::Queue`].
+        /// The object that the request targets, for example "gateway 5e1f000000020001". All
+        /// requests for the same object must use the same variant, either [`Question::Register`] or
+        /// [`Question::Queue`].
         key: String,
-        /// Virtual time at which the client calls the API.
+        /// The simulated time at which the client sends the request.
         at: Duration,
         /// The client's request.
         question: Question,
     },
-    /// An API call has ended.
+    /// An API call has finished, with or without a response.
     Returned {
-        /// Identifies the API call that has ended.
+        /// Identifies the API call that finished.
         call: CallId,
-        /// Virtual time at which the API call has ended.
+        /// The simulated time at which the API call finished.
         at: Duration,
-        /// The server's answer. `None` if the client has stopped waiting, so that the result of the
-        /// call is unknown.
+        /// The server's response. `None` if the client gave up waiting. In that case, the outcome
+        /// of the call is unknown.
         answer: Option<Answer>,
     },
 }
@@ -89,7 +97,7 @@ pub enum HistoryEvent {
 type Registers = Vec<Operation<RegisterInput, RegisterOutput>>;
 type Queues = Vec<Operation<QueueInput, QueueOutput>>;
 
-/// The recorded API calls about one object.
+/// The recorded API calls on one object.
 #[derive(Clone, Debug)]
 enum Page {
     Register(Registers),
@@ -144,22 +152,24 @@ fn end<I, O: Clone>(all: &mut [Operation<I, O>], place: usize, at: Duration, out
 pub struct Book {
     hands_out: bool,
     pages: BTreeMap<String, Page>,
-    /// For each unanswered API call: the name of its object, and the index of the call in the list
-    /// for this object.
+    /// The API calls that are still waiting for a response. Each entry says where the call is
+    /// recorded: a key into `pages`, and an index into that page's list of calls.
     calls: BTreeMap<CallId, (String, usize)>,
-    /// Number of API calls that were not recorded, because the run uses too many objects.
+    /// The number of API calls that were not recorded because the limit on tracked objects
+    /// (`KEYS_MAX`) had been reached.
     left_out: usize,
 }
 
 impl Book {
-    /// Creates a book without any API calls.
+    /// Creates an empty history of API calls.
     ///
-    /// * `hands_out`: whether the server takes downlinks out of the queues to send them to devices.
+    /// * `hands_out`: true if the server will transmit queued downlinks in this run. If the server
+    ///   transmits downlinks, items can disappear from a queue even though no client deleted them.
     pub fn new(hands_out: bool) -> Self {
         Self { hands_out, pages: BTreeMap::new(), calls: BTreeMap::new(), left_out: 0 }
     }
 
-    /// Records the beginning or the end of an API call.
+    /// Records the invocation or the completion of an API call.
     pub fn observe(&mut self, event: &HistoryEvent) {
         match event {
             HistoryEvent::Called { call, client, key, at, question } => {
@@ -184,8 +194,8 @@ impl Book {
         }
     }
 
-    /// Checks the API calls about each object, and returns a verdict for each. The result is sorted
-    /// by the names of the objects.
+    /// Runs the linearizability check separately for each device, gateway, application and downlink
+    /// queue. Returns each object's name with the result of its check, sorted by name.
     pub fn judge(&self) -> Vec<(String, Verdict)> {
         let judged = self.pages.iter().map(|(key, page)| {
             let verdict = match page {
@@ -199,7 +209,8 @@ impl Book {
         judged.chain(beyond).collect()
     }
 
-    /// Returns the number of recorded API calls, and how many of them the server has answered.
+    /// Returns the number of recorded API calls, and the number of those calls that received a
+    /// response.
     pub fn counts(&self) -> (usize, usize) {
         let mut counts = (0, 0);
         for page in self.pages.values() {

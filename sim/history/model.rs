@@ -1,72 +1,89 @@
-//! Models of correct objects for the linearizability check. This file contains the trait [`Model`],
-//! and the model of a device, gateway or application.
+//! Reference models that define correct behaviour for the linearizability check. This file defines
+//! the [`Model`] trait and implements it for devices, gateways and applications.
 //!
-//! A model describes an object that carries out one operation after the other. The model defines
-//! which answers an operation can get in a state, and which state follows. The search in
-//! [`super::linear`] looks for an order of the operations in which all recorded answers are
-//! possible.
+//! A reference model describes an object that executes operations one at a time. Given a state and
+//! an operation, the model says which responses are correct. The model also computes the next
+//! state. The checker in [`super::linear`] replays the recorded operations on the model in
+//! different orders. The check passes if the operations can be ordered in at least one way that
+//! makes every response correct.
 //!
-//! A real object can also change without an API call. For example, the server removes downlinks
-//! from a queue when it sends them. One state of a model therefore stands for several possible
-//! states of the real object. A later answer can exclude some of these possible states.
+//! An object on the server can also change in the background, without any API call. For example,
+//! the server removes downlinks from a queue when it sends them. Clients cannot see exactly when a
+//! background change happens. The reference model therefore tracks all the states that the server
+//! might currently be in. A later API response can narrow down which state the server is really in.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-/// The model of a correct object, which carries out one operation after the other.
+/// A reference model of an API object, such as a gateway or a downlink queue. The reference model
+/// defines the correct responses when operations run one at a time.
 ///
-/// A change without an API call must never make an answer possible that was impossible before. When
-/// an operation changes nothing and its answer is possible, the search can therefore put this
-/// operation next in the order. With this shortcut, the search still finds an order whenever there
-/// is one.
+/// The server can change an object without any API call, for example by sending a queued downlink.
+/// The model must allow for this in every state. For example, the model must treat a queue listing
+/// as correct whether or not the server has just sent a downlink. A change that the server makes
+/// without an API call must never turn an incorrect response into a correct one. The
+/// linearizability checker relies on this requirement to prune its search. Suppose that an
+/// operation's response is valid in the current state, and that the operation changes nothing. The
+/// checker then puts that operation next in the sequential order, and skips all other candidates.
+/// Skipping these candidates never causes the checker to miss a valid order of the operations.
 pub trait Model {
-    /// The state of the modelled object after a sequence of operations.
+    /// The state of the modelled resource, such as the contents of a downlink queue.
     type State: Clone + Ord + Debug;
-    /// An operation on the modelled object.
+    /// An API request that reads or changes the object.
     type Input: Clone + Ord + Debug;
-    /// An answer to an operation. A refusal also counts as an answer.
+    /// The server's response to an API request, either a success or a rejection.
     type Output: Clone + Debug;
 
-    /// Returns the state after the operation `input` got the answer `output`. Returns `None` if
-    /// this answer is impossible.
+    /// Applies an operation whose response is known, and returns the new state. Returns `None` if a
+    /// correct server could not have given this response in the given state.
     fn answered(
         state: &Self::State,
         input: &Self::Input,
         output: &Self::Output,
     ) -> Option<Self::State>;
 
-    /// Returns whether an operation with this answer never changes the object. The answer can still
-    /// depend on an earlier change without an API call.
+    /// Returns whether this response implies that the operation left the object unchanged. A read
+    /// changes nothing on the server, but the reference model can still learn something from the
+    /// response. For example, if a read shows that a downlink has left the queue, the reference
+    /// model learns that the server has sent the downlink.
     fn does_nothing(output: &Self::Output) -> bool;
 
-    /// Returns the state after the operation `input` if the answer was lost. Returns `None` if
-    /// `input` changes nothing.
+    /// Applies an operation whose response was lost, assuming that the server did execute it.
+    /// Returns the new state. Returns `None` if `input` changes nothing.
     fn unanswered(state: &Self::State, input: &Self::Input) -> Option<Self::State>;
 
-    /// Returns the names of all values or items that the search must distinguish. The search can
-    /// treat all other names as one common name.
+    /// Returns the strings that the linearizability checker must be able to tell apart, such as
+    /// object descriptions or the names of queue items. For example, the result includes every
+    /// string that a client has read, because the checker must match each read to a write. All
+    /// other strings can be replaced with a common placeholder without affecting the checker's
+    /// verdict.
     ///
-    /// * `history`: all operations with their answers; `None` stands for a missing answer.
+    /// * `history`: every operation paired with its response, or with `None` if no response
+    ///   arrived.
     fn met(history: &[(&Self::Input, Option<&Self::Output>)]) -> BTreeSet<String>;
 
-    /// Replaces a name in `input` by a common name if `met` does not contain it. The search is
-    /// faster if there are fewer different names.
+    /// Returns a copy of the request in which irrelevant values are replaced with a placeholder. A
+    /// value is irrelevant if it cannot affect the checker's verdict, such as a description that no
+    /// client ever reads. Values in the set `met` are relevant and are never replaced. The caller
+    /// gets this set from `Self::met`. Using one placeholder for all irrelevant values leaves fewer
+    /// distinct states, which speeds up the linearizability check.
     fn simplified(input: &Self::Input, met: &BTreeSet<String>) -> Self::Input;
 
-    /// Returns whether an operation without an answer can change the answers to other operations.
-    /// The caller must pass a simplified input ([`Self::simplified`]).
+    /// Returns whether executing this request could change the response to any other request. The
+    /// linearizability checker ignores an unanswered request if the request cannot affect any
+    /// response. `input` must already have been passed through [`Self::simplified`].
     fn helps(input: &Self::Input) -> bool;
 
-    /// Returns pairs of operations whose order is known from the recorded answers. Each pair begins
-    /// with the earlier operation. The pairs make the search faster, but the search also works
-    /// without them.
+    /// Returns pairs of operations whose relative order can be deduced from the recorded responses.
+    /// In each pair, the earlier operation comes first. These ordering hints only speed up the
+    /// linearizability check, and are not needed for correctness.
     fn sequences(
         history: &[(&Self::Input, Option<&Self::Output>)],
     ) -> Vec<(Self::Input, Self::Input)>;
 }
 
-/// The model of a device, gateway or application, which API clients create, change, read and delete
-/// as a whole.
+/// The reference model for a device, gateway or application. The model tracks only the object's
+/// description, which is a string. API clients can create, update, read and delete the object.
 #[derive(Clone, Copy, Debug)]
 pub struct Register;
 
@@ -74,35 +91,38 @@ pub struct Register;
 /// object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RegisterInput {
-    /// Creates the object with this value.
+    /// Creates the device, gateway or application, with the given string as its description.
     Create(String),
-    /// Replaces the object's value by this new value.
+    /// Replaces the description of an existing device, gateway or application with the given
+    /// string.
     Update(String),
     /// Deletes the object.
     Delete,
-    /// Reads the object's value.
+    /// Reads the value that was last written to the device, gateway or application.
     Get,
 }
 
-/// The answer to an operation on a device, gateway or application.
+/// The response to an operation on a device, gateway or application.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterOutput {
-    /// The server has carried out the operation.
+    /// The server performed the operation successfully.
     Done,
-    /// The server has not created the object, because it exists already.
+    /// The server did not create the object because it already exists.
     AlreadyExists,
     /// The object does not exist.
     NotFound,
-    /// The value of the object, as the client has read it.
+    /// The value that a `Get` request returned.
     Value(String),
-    /// The server has refused the operation for a reason that does not concern the object. A
-    /// refused operation must not change anything.
+    /// The server rejected the operation for a reason unrelated to the object's state. A rejected
+    /// operation must not change anything.
     NotDone,
-    /// An answer that this operation must never get, as text.
+    /// An unexpected response, stored as text. The model always treats this response as incorrect.
     Odd(String),
 }
 
-/// The common name for all values that no client has ever read.
+/// The checker substitutes this placeholder for values that are written but never read, because
+/// their content cannot affect the result. Using one shared placeholder leaves fewer distinct
+/// states to search, so the linearizability check runs faster.
 const UNREAD: &str = "(never read)";
 
 impl Model for Register {
@@ -174,8 +194,9 @@ impl Model for Register {
     fn helps(input: &Self::Input) -> bool {
         match input {
             RegisterInput::Create(_) | RegisterInput::Delete => true,
-            // An update changes the answers to other operations only if a client has read the new
-            // value. An update neither creates nor deletes the object.
+            // An update never changes whether the object exists, so it cannot cause a later
+            // `NotFound` or `AlreadyExists` response. An update can therefore affect another
+            // response only if some client reads the new value.
             RegisterInput::Update(value) => value != UNREAD,
             RegisterInput::Get => false,
         }

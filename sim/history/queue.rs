@@ -1,81 +1,87 @@
-//! Models the downlink queue of one device, as API clients see it.
+//! Models one device's downlink queue as seen by API clients.
 //!
-//! The server sends the items of a downlink queue in their order, and can take the first item for
-//! sending at any time. The API shows the taken item as pending for a while, and then no longer
-//! shows it. Items are taken and disappear without an API call, so the model cannot know the time.
-//! The server sends no downlinks to a device without uplinks. Only API calls change the queue of a
-//! device without uplinks.
+//! The server sends queued downlinks in order, and can start sending the first one at any time.
+//! While the server is sending a downlink, the API lists that queue item as pending. When the
+//! server has finished with a downlink, the API no longer lists it in the queue. No API call is
+//! involved in sending a downlink, so API clients cannot tell exactly when a downlink leaves the
+//! queue. A Class A device can receive a downlink only after it has sent an uplink. If a device
+//! sends no uplinks, its downlink queue changes only through API calls.
 
 use std::collections::BTreeSet;
 
 use super::model::Model;
 
-/// The model of a device's downlink queue.
+/// The reference model for a device's downlink queue.
 #[derive(Clone, Copy, Debug)]
 pub struct Queue;
 
 /// An operation on a downlink queue. No two operations add the same item to a queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum QueueInput {
-    /// Adds an item at the end of the queue.
+    /// Appends an item to the queue.
     Enqueue(String),
-    /// Removes all waiting items from the queue. Items that the server has already taken for
-    /// sending stay in the queue.
+    /// Removes all waiting items from the queue. Items that the server has already started sending
+    /// stay in the queue.
     Flush,
     /// Removes the item with this name from the queue.
     Cancel(String),
-    /// Lists all items of the queue.
+    /// Lists all items in the queue.
     List,
 }
 
-/// The answer to an operation on a downlink queue.
+/// The response to an operation on a downlink queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QueueOutput {
-    /// The server has carried out the operation.
+    /// The server performed the operation successfully.
     Done,
-    /// The server has not removed the item, because it has already taken the item for sending.
+    /// The downlink could not be cancelled because the server had already started sending it.
     AlreadyHandedOut,
-    /// The queue contains no item with this name.
+    /// The downlink that the client tried to cancel is not in the queue.
     NotFound,
-    /// All items of the queue, oldest first.
+    /// All items in the queue, oldest first.
     Items(Vec<Item>),
-    /// The server has refused the operation for a reason that does not concern the queue. A refused
+    /// The server rejected the operation for a reason unrelated to the queue's state. A rejected
     /// operation must not change anything.
     NotDone,
-    /// An answer that this operation must never get, as text.
+    /// An unexpected response, stored as text. The model always treats this response as incorrect.
     Odd(String),
 }
 
 /// An item in a downlink queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Item {
-    /// Name of the queue item.
+    /// The unique string by which the simulation identifies this queued downlink.
     pub name: String,
-    /// Whether the server has taken the item for sending. Clients can no longer cancel a pending
-    /// item. A pending item later leaves the queue without an API call.
+    /// Whether the server has already started sending this downlink. Clients cannot cancel a
+    /// downlink that the server has started sending. After sending the downlink, the server removes
+    /// the item from the queue automatically.
     pub pending: bool,
 }
 
-/// The state of a downlink queue in the model.
+/// The reference model's state for one downlink queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueueState {
-    /// Whether the server sends items of this queue to the device.
+    /// Whether the server can transmit downlinks from this queue. If the simulated device sends no
+    /// uplinks, it opens no Class A receive windows, so the server cannot transmit to it.
     pub(super) hands_out: bool,
-    /// The queue items, oldest first. The list begins with the pending items, which the server has
-    /// certainly taken for sending. The real queue may no longer contain some of these pending
-    /// items. If `hands_out` is true, the server may also have taken some of the oldest waiting
-    /// items.
+    /// The queue items, oldest first. The list starts with the downlinks that are known to be in
+    /// flight. These items are marked `pending`. The model can lag behind the server, so a downlink
+    /// marked as pending might already have left the real queue. Likewise, if the server can
+    /// transmit, it might already be sending a downlink that is not yet marked as pending.
     pub(super) items: Vec<Item>,
 }
 
-/// The common name for all items that no answer and no cancellation mentions.
+/// The placeholder name for unobserved downlinks. A downlink is unobserved if no client ever sees
+/// it in a listing or tries to cancel it. Treating these downlinks as identical speeds up the
+/// linearizability check.
 const UNMET: &str = "(never met)";
 
 impl QueueState {
     /// Returns the state of an empty downlink queue.
     ///
-    /// * `hands_out`: whether the server sends items of this queue, because the device sends
-    ///   uplinks.
+    /// * `hands_out`: whether the server transmits queued downlinks to the device during this run.
+    ///   Pass `false` if the device sends no uplinks, because the server sends a downlink only in
+    ///   response to an uplink.
     pub fn empty(hands_out: bool) -> Self {
         Self { hands_out, items: Vec::new() }
     }
@@ -93,8 +99,11 @@ impl QueueState {
         Some(after.tidied())
     }
 
-    /// Removes all waiting items. If `hands_out` is true, the server may already have taken some
-    /// waiting items for sending, so the function marks all items as pending instead.
+    /// Returns the queue as it is after a client has flushed it. A flush removes all downlinks that
+    /// are still waiting. A downlink survives a flush if the server has already started sending it.
+    /// If the server transmits downlinks in this run, the model cannot tell which ones were already
+    /// in flight and survived the flush. The model then assumes that every downlink might have
+    /// survived, and marks them all as pending.
     fn flushed(&self) -> Self {
         if !self.hands_out {
             return Self { items: Vec::new(), ..self.clone() };
@@ -111,8 +120,9 @@ impl QueueState {
         Some(after.tidied())
     }
 
-    /// Records that the server has taken this item for sending. The server must then have taken all
-    /// earlier items too.
+    /// Records that the server has started sending the named queue item. The queue is first-in,
+    /// first-out, so the server must also have started sending all older items. The earlier
+    /// downlinks are also marked as pending.
     fn handed_out(&self, name: &str) -> Option<Self> {
         let at = self.place(name)?;
         let mut after = self.clone();
@@ -128,8 +138,10 @@ impl QueueState {
         self.hands_out.then(|| after.tidied())
     }
 
-    /// Removes an item with the name [`UNMET`] if the server may already have taken it for sending.
-    /// An item with this name cannot change any answer.
+    /// Simplifies the model's queue by removing leading items that no client ever observes. The
+    /// server might already have sent these items. Such unobserved downlinks are recognised by
+    /// their placeholder name, [`UNMET`]. No API response mentions these items, so removing them
+    /// from the model cannot change the checker's verdict.
     fn tidied(mut self) -> Self {
         if self.hands_out {
             let mut may_be_gone = true;
@@ -141,9 +153,11 @@ impl QueueState {
         self
     }
 
-    /// Checks whether the queue can look like this list in an API answer. The waiting items in the
-    /// list must be the last items of the queue. Items that the server may have sent can be missing
-    /// in the list. Returns the state after this answer, or `None` if the answer is impossible.
+    /// Checks a queue listing from the API against the model's state. If the response lists N
+    /// unsent downlinks, they must match the last N items in the model's queue. The response is
+    /// allowed to omit queued downlinks that the server might already have sent to the device.
+    /// Returns the model's new state, or `None` if the response is inconsistent with the current
+    /// state.
     fn listed(&self, listed: &[Item]) -> Option<Self> {
         let waiting = listed.iter().filter(|item| !item.pending).count();
         let handed = self.items.len().checked_sub(waiting)?;
@@ -201,7 +215,7 @@ impl Model for Queue {
         }
     }
 
-    /// Returns the names of all items that an answer lists or that a client cancels.
+    /// Returns the names of all queue items that clients have seen in a listing or tried to cancel.
     fn met(history: &[(&Self::Input, Option<&Self::Output>)]) -> BTreeSet<String> {
         let mut met = BTreeSet::new();
         for (input, output) in history {
@@ -229,8 +243,9 @@ impl Model for Queue {
 
     fn helps(input: &Self::Input) -> bool {
         match input {
-            // An added item with the name [`UNMET`] changes no answer, because no answer mentions
-            // it.
+            // The placeholder [`UNMET`] stands for any downlink that no client ever observes. If an
+            // enqueue request is unanswered and no client ever sees the downlink, the checker can
+            // assume that the request was lost.
             QueueInput::Enqueue(name) => name != UNMET,
             QueueInput::Flush | QueueInput::Cancel(_) => true,
             QueueInput::List => false,
@@ -265,8 +280,9 @@ mod tests {
             .collect()
     }
 
-    /// Creates the state of a queue from a text such as `a* b`. A star marks a pending item, and an
-    /// item without a star is waiting.
+    /// Builds a model of a downlink queue from a string such as `"a* b c"`, in which each word
+    /// names one queued downlink. A trailing `*` on a name marks the downlink as pending, which
+    /// means that the server has started to send it. Other items are still waiting in the queue.
     fn queue(hands_out: bool, text: &str) -> QueueState {
         QueueState { hands_out, items: named(text) }
     }

@@ -1,5 +1,6 @@
-//! Tests the linearizability checker with the answers of correct objects, and with altered answers.
-//! A simple search that tries every order must come to the same verdicts.
+//! Tests the linearizability checker on correct histories and on histories with a corrupted
+//! response. The checker's verdicts must match those of a brute-force search that tries every order
+//! of the operations.
 
 use std::fmt::Debug;
 
@@ -10,14 +11,17 @@ use super::linear::{OPERATIONS_MAX, check, check_within};
 use super::*;
 use crate::dice::Seed;
 
-/// A correct object, which carries out one operation after the other.
+/// A fake server that always responds correctly. The fake server stores just one resource, such as
+/// a downlink queue. The tests generate correct histories by executing operations on this
+/// implementation, one at a time.
 trait Object: Model<Output: PartialEq> {
-    /// Carries out one operation, and returns its answer and the new state.
+    /// Executes one operation, and returns the response and the new state.
     fn ask(state: &Self::State, input: &Self::Input) -> (Self::Output, Self::State);
-    /// Returns the possible states after one change that needs no API call. Repeated changes of
-    /// this kind must come to an end.
+    /// Returns every state that the server could reach by taking one action on its own, without an
+    /// API call. For example, the server could send a queued downlink. Repeatedly calling this
+    /// method on its own results must eventually produce an empty list.
     fn moves(state: &Self::State) -> Vec<Self::State>;
-    /// The answer to a refused operation.
+    /// The response returned when the server rejects an operation.
     const NOT_DONE: Self::Output;
 }
 
@@ -92,10 +96,12 @@ impl Object for Queue {
 
 type Operations<M> = Vec<Operation<<M as Model>::Input, <M as Model>::Output>>;
 
-/// Random numbers for one operation. The first three numbers select the operation's input, the
-/// changes without an API call before the operation, and whether its answer arrives. The last two
-/// numbers are delays in milliseconds: from the call to its effect, and from the effect to the
-/// answer.
+/// The random values from which one test operation is generated. Field 0 of the tuple selects the
+/// API request that the client sends. Field 1 of the tuple selects the server's background
+/// activity, such as sending a queued downlink. The background activity happens before the server
+/// handles the request. Field 2 of the tuple selects the outcome of the API call: success,
+/// rejection, or no response. Field 3 of the tuple holds the network delays of the request and the
+/// response, in milliseconds.
 type Draw = (u8, u8, u8, (u64, u64));
 
 fn draws(most: usize) -> impl Strategy<Value = Vec<Draw>> {
@@ -107,8 +113,9 @@ fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Creates operations with correct answers. One operation takes effect every 10 ms, in the order of
-/// `draws`. The calls of different clients can overlap in time.
+/// Generates a linearizable history by running random operations against a correct implementation.
+/// One operation is generated from each tuple in the `draws` slice. The operations take effect in
+/// that order, 10 ms apart. Calls from different clients can overlap in time.
 fn lived<M: Object>(
     start: &M::State,
     draws: &[Draw],
@@ -125,8 +132,9 @@ fn lived<M: Object>(
         }
         let input = input(place, *kind);
         let (output, changed) = M::ask(&state, &input);
-        // Values of `fate`: 0 if the call is lost, 1 if the answer is lost, 2 if the server refuses
-        // the call. With any other value of `fate`, the answer arrives.
+        // The outcome of each call is random. The request can be lost (`fate` is 0), the response
+        // can be lost (1), or the server can reject the request (2). In all other cases, the server
+        // executes the operation and the client receives the response.
         if ![0, 2].contains(fate) {
             state = changed;
         }
@@ -161,7 +169,8 @@ fn queue_input(place: usize, kind: u8) -> QueueInput {
     }
 }
 
-/// Tries every order of the operations, and returns whether one order explains all answers.
+/// Checks linearizability by brute force: returns whether any order of the operations produces all
+/// the recorded responses.
 fn explained<M: Object>(state: &M::State, all: &Operations<M>, placed: u32) -> bool {
     let is_placed = |at: usize| placed >> at & 1 == 1;
     if all.iter().enumerate().all(|(at, one)| one.ret.is_none() || is_placed(at)) {
@@ -243,7 +252,8 @@ proptest! {
     }
 }
 
-/// Replaces one answer about a device, gateway or application by another answer.
+/// Simulates a faulty server by overwriting one recorded API response. `all` must contain the API
+/// calls on one device, gateway or application.
 fn alter_register(all: &mut Operations<Register>, which: usize, altered: usize) {
     use RegisterOutput as O;
     if let Some(output) = answered::<Register>(all, which) {
@@ -258,8 +268,9 @@ fn alter_register(all: &mut Operations<Register>, which: usize, altered: usize) 
     }
 }
 
-/// Replaces one answer about a downlink queue by another answer. In some cases, the answer is a
-/// list without its first item, or a reversed list.
+/// Simulates a faulty server by overwriting the response to one API call on a downlink queue. For
+/// example, this function can remove the first item from a queue listing, or reverse the order of
+/// the items.
 fn alter_queue(all: &mut Operations<Queue>, which: usize, altered: u8, items: &[(u8, bool)]) {
     use QueueOutput as O;
     if let Some(output) = answered::<Queue>(all, which) {
@@ -278,7 +289,9 @@ fn alter_queue(all: &mut Operations<Queue>, which: usize, altered: u8, items: &[
     }
 }
 
-/// Returns the errors that a [`ClientOracle`] reports about these operations.
+/// Replays the operations through a [`ClientOracle`] and returns the errors that it reports.
+/// `ClientOracle` is the per-client consistency checker, which checks each API response as it
+/// arrives.
 fn complaints<M: Model>(
     all: &Operations<M>,
     hands_out: bool,
@@ -360,8 +373,8 @@ proptest! {
     }
 }
 
-/// Creates operations of five clients with correct answers. Each client calls the API again soon
-/// after each answer. One answer in a hundred is lost.
+/// Generates a linearizable history in which five clients call the API concurrently. Each client
+/// sends its next request shortly after receiving a response. About 1% of the responses are lost.
 fn busy<M: Object>(
     start: &M::State,
     operations: usize,
@@ -407,7 +420,8 @@ fn steps(verdict: &Verdict) -> u64 {
     *steps
 }
 
-/// Makes the last list of queue items wrong: adds an item that had left the queue long before.
+/// Corrupts a downlink queue's API history to make it non-linearizable. The last response that
+/// lists the queue is altered to include a downlink that left the queue long ago.
 fn spoilt_queue(mut all: Operations<Queue>) -> Operations<Queue> {
     let lists =
         all.iter_mut().filter_map(|one| match one.ret.as_mut().map(|ret| &mut ret.output) {
@@ -419,7 +433,8 @@ fn spoilt_queue(mut all: Operations<Queue>) -> Operations<Queue> {
     all
 }
 
-/// Makes the last read wrong: replaces its answer by a value that was overwritten long before.
+/// Corrupts a history so that it is no longer linearizable. To simulate a stale response, the last
+/// read is made to return the same value as the first.
 fn spoilt(mut all: Operations<Register>) -> Operations<Register> {
     let read = |one: &Operation<RegisterInput, RegisterOutput>| match &one.ret {
         Some(Return { output: RegisterOutput::Value(value), .. }) => Some(value.clone()),
@@ -460,8 +475,8 @@ fn measured<M: Object>(what: &str, start: &M::State, all: &Operations<M>) {
     assert!(took <= millis(100), "{what} took {took:?}");
 }
 
-/// Measures the time of a check. Run this test with an optimised build: `cargo sim-test
-/// a_thousand_operations_within -- --ignored --nocapture`.
+/// Measures how long a linearizability check takes. Run this test with an optimised build: `cargo
+/// sim-test a_thousand_operations_within -- --ignored --nocapture`.
 #[test]
 #[ignore = "measures time"]
 fn a_thousand_operations_within_a_tenth_of_a_second() {
@@ -512,8 +527,9 @@ fn a_lost_write_is_explained_in_a_few_lines() {
         told(&mut book, at, 10 * at, Question::Register(input));
         answer(&mut book, at, 10 * at + 5, Some(output));
     }
-    // This update has no answer. Whether or not the update took effect, no client can read the
-    // first value again.
+    // Add an update that sets the gateway's description to "c". The client never receives a
+    // response to this request. The last read returns "a", although "b" has already overwritten it.
+    // Returning "a" is wrong regardless of whether the unanswered update took effect.
     told(&mut book, 9, 12, Question::Register(I::Update("c".to_owned())));
     answer(&mut book, 9, 90, None);
     assert_eq!(book.counts(), (5, 4));

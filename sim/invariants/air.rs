@@ -1,5 +1,5 @@
-//! Records which downlinks nodes have requested from each gateway. The checkers use these records
-//! to find out whether a gateway was free to send another downlink.
+//! Records the downlinks that nodes have asked each gateway to transmit. The invariant checkers use
+//! the recorded downlinks to determine whether a gateway was free to transmit another downlink.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -8,30 +8,34 @@ use lorawan::{GatewayEui, Modulation, TxStatus};
 
 use crate::oracle::{Fact, Order, Seen, Transmission};
 
-/// Minimum pause between two downlinks of one gateway, in microseconds. The pause covers the time
-/// that a packet forwarder needs to start its radio, and a margin.
+/// Minimum pause between two downlinks of one gateway, in microseconds. The packet forwarder has to
+/// prepare its radio before each transmission. The minimum pause is the time needed to prepare the
+/// radio, plus a safety margin.
 const GUARD_US: u32 = 45_000;
-/// Time for which downlinks and uplinks are remembered. This time is longer than any frame, and
-/// longer than any delay of a receive window.
+/// How long the record of a downlink or an uplink is kept. This duration exceeds the airtime of any
+/// frame and the delay of any receive window.
 const KEPT: Duration = Duration::from_secs(30);
 
-/// The downlinks that nodes have requested from gateways, and the uplinks that gateways have
-/// received. A downlink is removed when its node learns that the gateway has refused it.
+/// A record of each gateway's recent radio traffic. It contains the uplinks that the gateway
+/// received and the downlinks that it was asked to send. A downlink is normally forgotten when the
+/// gateway rejects it. In scenarios with packet loss the downlink is kept, because the node might
+/// never learn of the rejection.
 #[derive(Debug, Default)]
 pub(super) struct Air {
     frames: BTreeMap<GatewayEui, VecDeque<(Duration, Transmission)>>,
-    /// The requests to send a downlink that gateways have accepted. If a request arrives twice, the
-    /// gateway refuses the second copy, but still sends the downlink.
+    /// The set of transmit requests that a gateway has accepted. If a transmit request arrives
+    /// twice, the gateway accepts the first copy and rejects the second. Rejecting the duplicate
+    /// does not stop the gateway from transmitting the first copy.
     taken: BTreeSet<Order>,
-    /// True if the scenario always loses some datagrams. If datagrams are lost, a node may not know
-    /// that a gateway has refused a downlink.
+    /// True if the scenario drops some datagrams throughout the run. If datagrams are lost, a node
+    /// might never learn that a gateway has rejected a downlink.
     rough: bool,
     uplinks: BTreeMap<(GatewayEui, u32), Modulation>,
     order: VecDeque<(Duration, GatewayEui, u32)>,
 }
 
 impl Air {
-    /// Records the next fact of the simulation if the fact is about a gateway.
+    /// Records a simulation event if it concerns a gateway.
     pub(super) fn observe(&mut self, seen: &Seen) {
         #[expect(clippy::wildcard_enum_match_arm, reason = "six facts concern it")]
         match &seen.fact {
@@ -67,8 +71,8 @@ impl Air {
         }
     }
 
-    /// Returns the modulation of the uplink that a gateway received when its counter showed `tmst`;
-    /// `None` if the gateway has reported no such uplink.
+    /// Returns the modulation of the uplink that a gateway received at the timestamp `tmst`, or
+    /// `None` if the gateway reported no such uplink.
     pub(super) fn uplink(&self, gateway: GatewayEui, tmst: u32) -> Option<Modulation> {
         self.uplinks.get(&(gateway, tmst)).copied()
     }
@@ -76,7 +80,7 @@ impl Air {
     /// Returns whether a new downlink would overlap in time with another downlink of the same
     /// gateway.
     ///
-    /// * `until`: the function ignores downlinks that nodes requested after this time.
+    /// * `until`: downlinks that were requested after this time are ignored.
     pub(super) fn is_taken(
         &self,
         gateway: GatewayEui,
@@ -97,8 +101,9 @@ const fn guard() -> Duration {
     Duration::from_micros(GUARD_US as u64)
 }
 
-/// Returns whether a counter reaches the value `two` less than `length` after the value `one`. The
-/// counter can wrap between the two values.
+/// Returns whether the second timestamp falls within a time slot of the given length. The slot
+/// starts at the first timestamp and excludes its end point. The gateway's microsecond counter is
+/// allowed to wrap around between the two timestamps.
 fn before(one: u32, two: u32, length: Duration) -> bool {
     u128::from(two.wrapping_sub(one)) < length.as_micros()
 }
@@ -114,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_frame_takes_its_moment_until_it_is_refused() {
-        // The gateway must send the downlink when its counter shows 1 s. Sending the downlink takes
+        // The downlink is scheduled for gateway timestamp 1,000,000 µs. Sending the downlink takes
         // 50 ms.
         let how = transmission();
         let mut air = Air::default();

@@ -1,5 +1,5 @@
-//! Contains helper functions for the tests of the invariants' checkers. The functions build facts
-//! about a simulated device and a simulated gateway, and pass them to a checker.
+//! Helper functions for testing the invariant checkers. The helpers build simulation events (`Fact`
+//! values) for a simulated device and gateway, and feed these events to a checker.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -26,7 +26,8 @@ pub(super) fn gateway(number: u8) -> GatewayEui {
     GatewayEui::from_be_bytes([0, 0, 0, 0, 0, 0, 1, number])
 }
 
-/// Settings of a simulation in the region EU868, with LoRaWAN 1.0.3 and without permanent faults.
+/// Settings for a simulation that uses the EU868 region and LoRaWAN 1.0.3 and has no permanent
+/// faults.
 pub(super) const SETTING: Setting = Setting {
     region: &lorawan::EU868,
     nonces_rise: false,
@@ -58,7 +59,7 @@ pub(super) fn event(id: &str, reading: Reading) -> Event {
     Event { id: id.to_owned(), reading }
 }
 
-/// Returns a node's request to send a downlink in RX1 on 868.1 MHz.
+/// Builds a sample transmit request for a downlink in RX1 on 868.1 MHz.
 pub(super) fn transmission() -> Transmission {
     Transmission {
         node: "n1".to_owned(),
@@ -72,8 +73,8 @@ pub(super) fn transmission() -> Transmission {
     }
 }
 
-/// Returns the fact that a gateway has received a frame. The argument `tmst` is the value of the
-/// gateway's counter at the reception.
+/// Builds a simulation event in which a gateway receives a frame. The argument `tmst` is the
+/// gateway's microsecond timestamp for the received frame.
 pub(super) fn heard_at(gateway: GatewayEui, tmst: u32) -> Fact {
     Fact::Heard { gateway, tmst, device: device(1), reading: None, wants_answer: false, live: true }
 }
@@ -98,8 +99,8 @@ pub(super) fn join_accept(nonce: u16, join_nonce: u32, bytes: &'static [u8]) -> 
     }
 }
 
-/// Returns the fact that a node has sent a downlink to a gateway. The downlink has an application's
-/// payload on port 10, or no payload.
+/// Builds a simulation event in which a node sends a downlink to a gateway. The downlink carries
+/// either an application payload on port 10 or no payload.
 pub(super) fn downlink(f_cnt: u32, payload: Option<&'static [u8]>) -> Fact {
     Fact::DownlinkHanded {
         how: transmission(),
@@ -112,8 +113,8 @@ pub(super) fn downlink(f_cnt: u32, payload: Option<&'static [u8]>) -> Fact {
     }
 }
 
-/// Returns the fact that a node has sent a downlink to a gateway. The argument `bytes` is the
-/// complete frame.
+/// Builds a simulation event in which a node sends a downlink to a gateway. The argument `bytes` is
+/// the complete frame.
 pub(super) fn frame(f_cnt: u32, bytes: &'static [u8]) -> Fact {
     let ciphertext =
         Ciphertext { key: [1; 16], field: Field::Frame, bytes: Bytes::from_static(bytes) };
@@ -128,7 +129,7 @@ pub(super) fn frame(f_cnt: u32, bytes: &'static [u8]) -> Fact {
     }
 }
 
-/// Returns the fact that a node has sent a downlink that acknowledges an uplink.
+/// Builds a simulation event in which a node sends a downlink to acknowledge an uplink.
 pub(crate) fn acknowledgement(f_cnt: u32, reading: Reading) -> Fact {
     Fact::DownlinkHanded {
         how: transmission(),
@@ -141,27 +142,32 @@ pub(crate) fn acknowledgement(f_cnt: u32, reading: Reading) -> Fact {
     }
 }
 
-/// Returns the fact that a node has applied a log entry with a grant of downlink frame counters.
-/// The argument `of` contains the Raft id of the home, the epoch, the first frame counter, and the
-/// first frame counter after the range.
+/// Builds a simulation event that reports a newly reserved range of downlink frame counters. The
+/// event says that `node` has applied the Raft log entry that reserves the frame counters. The last
+/// argument is the tuple `(home, home_epoch, lo, hi)`. The frame counters `lo..hi` are reserved for
+/// the node with Raft id `home`. `home_epoch` is a number that increases each time a different node
+/// takes over the device's downlinks.
 pub(super) fn granted_at(node: &str, index: u64, of: (u64, u32, u32, u32)) -> Fact {
     let (home, home_epoch, lo, hi) = of;
     let grant = mac::Grant { home: NodeId(home), home_epoch, lo, hi };
     Fact::Granted { node: node.to_owned(), index, device: device(1), dev_addr: ADDRESS, grant }
 }
 
-/// Calls [`granted_at`] for the node n1, with the epoch as the index of the log entry.
+/// Like [`granted_at`], but the event always comes from node n1. For convenience, the event's Raft
+/// log index is set to the value of the second argument.
 pub(super) fn granted(home: u64, home_epoch: u32, lo: u32, hi: u32) -> Fact {
     granted_at("n1", u64::from(home_epoch), (home, home_epoch, lo, hi))
 }
 
-/// Returns a fact without any meaning for the checkers, which only lets time pass.
+/// Builds a dummy simulation event that the checkers ignore. Tests use the dummy event to tell a
+/// checker that simulated time has passed.
 pub(super) fn nothing() -> Fact {
     Fact::Disconnected { client: "nobody".to_owned() }
 }
 
-/// Returns two facts: a node writes an uplink to its disk because the log does not decide, and the
-/// node deletes the uplink from its disk.
+/// A node buffers an uplink on disk while the cluster cannot commit it. This helper builds two
+/// simulation events for such an uplink. The first event reports that the node has written the
+/// uplink to disk. The second event reports that the node has deleted the uplink.
 pub(crate) fn kept(node: &str, reading: Reading) -> [Fact; 2] {
     let (dev_eui, f_cnt) = (reading.device, reading.f_cnt);
     let name =
@@ -170,7 +176,8 @@ pub(crate) fn kept(node: &str, reading: Reading) -> [Fact; 2] {
     [keeps, FrameStep::Forgotten(name)].map(|step| Fact::Frame { node: node.to_owned(), step })
 }
 
-/// Returns the fact that the node n1 has applied the log's decision to accept an uplink.
+/// Builds a simulation event that reports an uplink as accepted by the cluster. The event comes
+/// from node n1.
 pub(super) fn taken(reading: &Reading) -> Fact {
     let uplink = reading.into();
     let (proposer, late, is_behind, has_ended) = (1, false, false, false);
@@ -224,7 +231,7 @@ fn heard_by(number: u8) -> Vec<Reception> {
     }]
 }
 
-/// Returns the log command that accepts an uplink. The argument `heard` is the number of the
+/// Returns the Raft command that accepts an uplink. The last argument is the ID of the simulated
 /// gateway that received the uplink.
 pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
     Command::AcceptUplink(Box::new(AcceptUplink {
@@ -253,8 +260,8 @@ pub(super) fn accept_uplink(reading: Reading, heard: u8) -> Command {
     }))
 }
 
-/// Returns the log command that accepts a join-request. The argument `heard` is the number of the
-/// gateway that received the join-request.
+/// Returns the Raft command that accepts a device's join-request. The last argument is the ID of
+/// the simulated gateway that received the join-request.
 pub(super) fn accept_join(nonce: u16, heard: u8) -> Command {
     Command::AcceptJoin(Box::new(AcceptJoin {
         dev_eui: device(1),
@@ -277,7 +284,7 @@ pub(super) fn accept_join(nonce: u16, heard: u8) -> Command {
     }))
 }
 
-/// Returns the log command that records a gateway's TX_ACK for a downlink.
+/// Returns the Raft command that records a gateway's TX_ACK for a downlink.
 pub(super) fn tx_ack(f_cnt_down: u32, status: Option<TxStatus>) -> Command {
     Command::RecordTxAck(RecordTxAck {
         dev_eui: device(1),
@@ -295,8 +302,8 @@ pub(super) fn tx_ack(f_cnt_down: u32, status: Option<TxStatus>) -> Command {
     })
 }
 
-/// Passes facts to a checker, one fact per second of simulated time. Returns the violations that
-/// the checker finds.
+/// Feeds simulation events to a checker, at a rate of one event per simulated second. Returns the
+/// violations that the checker finds.
 pub(super) fn judge(
     invariant: &mut dyn Invariant,
     history: impl IntoIterator<Item = Fact>,

@@ -1,5 +1,5 @@
-//! Stores which disks contain uplinks that wait for the replicated log, and which uplinks the log
-//! has accepted.
+//! Tracks the uplinks that each node has buffered on disk until the cluster can commit them. Also
+//! tracks which uplinks the cluster has accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use mac::FrameName;
 
 use crate::oracle::{Fact, FrameStep, RaftStep, UplinkId};
 
-/// The uplinks that wait on disks, and the uplinks that the replicated log has accepted.
+/// The uplinks that nodes have buffered on disk, and the uplinks that the cluster has accepted.
 #[derive(Debug, Default)]
 pub(super) struct KeptUplinks {
     by_node: BTreeMap<String, BTreeMap<FrameName, UplinkId>>,
@@ -15,7 +15,8 @@ pub(super) struct KeptUplinks {
 }
 
 impl KeptUplinks {
-    /// Records the next fact of the simulation if the fact is about waiting or accepted uplinks.
+    /// Updates the lists of buffered and accepted uplinks from one simulation event. Unrelated
+    /// events are ignored.
     pub(super) fn observe(&mut self, fact: &Fact) {
         if let Fact::Raft { node, step: RaftStep::Wiped } = fact {
             self.by_node.remove(node);
@@ -41,19 +42,20 @@ impl KeptUplinks {
         }
     }
 
-    /// Returns whether any node has applied the log's decision to accept the uplink.
+    /// Returns whether any node has applied the Raft log entry that accepts the uplink.
     pub(super) fn is_accepted(&self, uplink: &UplinkId) -> bool {
         self.accepted.contains(uplink)
     }
 
-    /// Returns the nodes whose disks contain the waiting uplink.
+    /// Returns the nodes that have the uplink buffered on disk.
     pub(super) fn disks_of(&self, uplink: &UplinkId) -> BTreeSet<String> {
         let has_it = |kept: &BTreeMap<FrameName, UplinkId>| kept.values().any(|one| one == uplink);
         let disks = self.by_node.iter().filter(|(_, kept)| has_it(kept));
         disks.map(|(node, _)| node.clone()).collect()
     }
 
-    /// Returns an uplink that waits on the disk of a node; `None` if none waits there.
+    /// Returns an arbitrary uplink from the node's on-disk buffer, or `None` if the buffer is
+    /// empty.
     pub(super) fn first_of(&self, node: &str) -> Option<&UplinkId> {
         self.by_node.get(node)?.values().next()
     }

@@ -1,6 +1,6 @@
-//! Finds out whether a node has sent a downlink to a gateway too late for the receive window.
-//! Downlinks can be late because a link between two nodes was cut and later repaired. A gateway
-//! refuses a late downlink, so no device receives it.
+//! Determines whether a node sent a downlink to a gateway too late for the device's receive window.
+//! A temporary network partition between two nodes can delay a downlink. A gateway rejects a
+//! downlink that arrives too late, so no device receives that downlink.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use lorawan::GatewayEui;
 
 use crate::oracle::{Fact, Seen, Transmission};
 
-/// The last known value of each gateway's microsecond counter, and the simulated time of this
-/// value.
+/// The last known value of each gateway's microsecond counter, and the simulated time at which the
+/// value was observed.
 #[derive(Debug, Default)]
 pub(super) struct Lateness {
     counters: BTreeMap<GatewayEui, (Duration, u32)>,
@@ -23,14 +23,15 @@ impl Lateness {
         }
     }
 
-    /// Returns whether a node sent a downlink after the time at which the gateway had to transmit
-    /// it.
+    /// Returns whether a node sent a downlink to a gateway after the downlink's scheduled
+    /// transmission time.
     pub(super) fn is_late(&self, at: Duration, how: &Transmission) -> bool {
         let Some((then, counter)) = self.counters.get(&how.gateway) else { return false };
         let Some(tmst) = how.tmst else { return false };
         let now = i128::from(*counter) + micros(at) - micros(*then);
-        // The gateway's counter wraps, so it has the value `tmst` again and again. The function
-        // assumes that `tmst` means the time nearest to `at`.
+        // The gateway's counter wraps around, so it reaches the value `tmst` once in every cycle.
+        // Of all the moments at which the wrapping counter equals `tmst`, use the one closest to
+        // the time `at`.
         let ahead = (i128::from(tmst) - now).rem_euclid(1 << 32);
         ahead > 1 << 31
     }

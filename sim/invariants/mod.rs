@@ -1,9 +1,10 @@
-//! Contains the checkers of the invariants. An invariant is a promise of the server that must hold
-//! in every simulation.
+//! The checkers that verify the invariants during a simulation. An invariant is a guarantee that
+//! the server must uphold in every simulation.
 //!
 //! Each file contains the checker of one invariant. All checkers are active in every simulation,
-//! and none of them influences the simulation. Each file also tests its checker with correct and
-//! with faulty sequences of facts. The page docs/invariants.md lists all invariants.
+//! and none of them influences the simulation. Each checker has unit tests, which feed it both
+//! valid and invalid sequences of simulation events. The page docs/invariants.md lists all
+//! invariants.
 
 mod air;
 #[cfg(test)]
@@ -73,7 +74,7 @@ pub struct Violation {
     pub invariant: &'static str,
     /// Simulated time at which the checker found the violation.
     pub at: Duration,
-    /// Description of the violation, with the facts that contradict each other.
+    /// A description of the violation, including the observations that contradict each other.
     pub text: String,
 }
 
@@ -83,32 +84,37 @@ impl fmt::Display for Violation {
     }
 }
 
-/// The checker of one invariant. Each checker observes one simulation from its start to its end.
+/// The checker of one invariant. Each checker observes one entire simulation run.
 pub trait Invariant {
     /// Returns the name of the invariant, for example "S1", as in docs/invariants.md.
     fn name(&self) -> &'static str;
 
-    /// Examines the next fact of the simulation, and returns the violations that this fact reveals.
+    /// Examines the next simulation event, and returns any invariant violations that the event
+    /// reveals.
     fn observe(&mut self, seen: &Seen) -> Vec<Violation>;
 
-    /// Returns a summary for the end of the simulation, for example how many frames the checker has
-    /// examined.
+    /// Returns a summary to report when the simulation ends, for example the number of frames that
+    /// the checker examined.
     fn closing(&self) -> Option<String> {
         None
     }
 
-    /// Describes something that must still happen before the simulation can end, for example the
-    /// delivery of a message. The result is `None` if the checker waits for nothing. The simulator
-    /// calls this function after it has ended all faults that affect the hosts in `core`.
+    /// Returns a description of the event that this checker is still waiting for, such as the
+    /// delivery of a message. The simulation cannot end until that event happens. Returns `None` if
+    /// the checker is not waiting for anything. Near the end of a run, the simulator repairs all
+    /// faults on a chosen set of hosts. It then calls this method to decide whether the run can
+    /// end.
     ///
-    /// * `core`: the names of the hosts that must work at the end of the simulation.
+    /// * `core`: the hosts that are expected to recover, because the simulator has repaired their
+    ///   faults. Each string is the name of a simulated node, gateway or client. The simulation
+    ///   does not end until these hosts have recovered.
     fn waiting(&self, core: &[String]) -> Option<String> {
         let _ = core;
         None
     }
 }
 
-/// Creates all checkers that examine facts.
+/// Creates all invariant checkers that examine simulation events.
 pub fn all() -> Vec<Box<dyn Invariant + Send>> {
     vec![
         Box::new(Keystream::default()),
@@ -135,7 +141,8 @@ pub fn all() -> Vec<Box<dyn Invariant + Send>> {
     ]
 }
 
-/// Creates a violation of the given invariant, with the time of the given fact.
+/// Creates a violation of the given invariant, timestamped with the time of the given simulation
+/// event.
 fn violation(invariant: &'static str, seen: &Seen, text: String) -> Violation {
     Violation { invariant, at: seen.at, text }
 }

@@ -1,35 +1,39 @@
-//! Stores which downlink frame counters the replicated log has granted to which node.
+//! Tracks which downlink frame counters the cluster has reserved for which node.
 
 use std::collections::BTreeMap;
 
 use lorawan::{DevAddr, DevEui};
 use mac::Grant;
 
-/// Identifies the downlink frame counter of one session by the device and the session's DevAddr.
+/// The map key under which the checkers track a session's downlink frame counters. The key consists
+/// of the DevEUI and the session's DevAddr.
 pub(super) type Counter = (DevEui, DevAddr);
 
-/// The home of a device, and its epoch. The home is the node that assigns frame counters to the
-/// device's downlinks. The home is identified by its Raft id. The epoch is a number that rises
-/// whenever another node becomes the home of the device.
+/// Identifies a reservation of downlink frame counters. The first element is the Raft id of the
+/// node that reserved the frame counters. The second element is the reservation's epoch number
+/// (`home_epoch`). The node that owns the reserved frame counters is called the device's home node.
+/// Each new reservation starts a new epoch, but extending an existing reservation does not.
 pub(super) type Home = (u64, u32);
 
-/// Returns the node to which a range of frame counters was granted, and the epoch of the grant.
+/// Returns the pair that identifies a reservation of frame counters: the owning node's Raft id and
+/// the epoch number.
 pub(super) const fn home_of(grant: &Grant) -> Home {
     (grant.home.0, grant.home_epoch)
 }
 
-/// The ranges of downlink frame counters that the replicated log has granted for one session. The
-/// map's key is the first frame counter of a range. The map's value contains the exclusive end of
-/// the range, and the node that is allowed to use it.
+/// The ranges of downlink frame counters that the cluster has reserved for one session. The map is
+/// keyed by the first frame counter of each range. Each map entry stores the exclusive end of a
+/// frame counter range and the node that owns the range.
 #[derive(Debug, Default)]
 pub(super) struct Ranges(BTreeMap<u32, (u32, Home)>);
 
 impl Ranges {
-    /// Adds a granted range of frame counters. Adjacent ranges of the same node and epoch are
-    /// merged.
+    /// Adds a reserved range of frame counters. Adjacent ranges of frame counters are merged if the
+    /// same node reserved them in the same epoch.
     ///
-    /// Errors: a part of the range was already granted to another node or in another epoch. The
-    /// error contains this node and epoch.
+    /// Errors: some of the frame counters already belong to another reservation. The error value
+    /// holds the `home_epoch` of the conflicting reservation and the Raft id of the node that owns
+    /// it.
     pub(super) fn add(&mut self, grant: &Grant) -> Result<(), Home> {
         let (mut lo, mut hi) = (grant.lo, grant.hi);
         let home = home_of(grant);
@@ -52,7 +56,9 @@ impl Ranges {
         Ok(())
     }
 
-    /// Returns the node to which a frame counter was granted, and the epoch of the grant.
+    /// Looks up the reserved range that contains the given frame counter. Returns the Raft id of
+    /// the node that reserved the frame counter, together with the `home_epoch` field of that
+    /// reservation.
     pub(super) fn home(&self, number: u32) -> Option<Home> {
         let (_, (end, home)) = self.0.range(..=number).next_back()?;
         (number < *end).then_some(*home)

@@ -1,4 +1,5 @@
-//! Follows the decided part of the replicated log: members, voters, and the leader's term.
+//! Tracks the members, the voters and the leader's term, as recorded in the committed part of the
+//! Raft log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,7 @@ use store::MemberStatus;
 
 use crate::oracle::{Fact, Listed, MemberStep, RaftStep};
 
-/// The members according to the newest log entry that any node has applied.
+/// The cluster's latest membership, as seen by the node that has applied the most Raft log entries.
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
     pub(super) members: BTreeMap<u64, Listed>,
@@ -15,13 +16,14 @@ pub(crate) struct Roster {
     pub(super) index: u64,
     /// Term of the newest applied entry.
     pub(super) term: u64,
-    /// True after a majority of the disks has lost data. The log can then begin again.
+    /// True after a majority of the disks has lost data. After a majority of the disks has lost
+    /// data, the cluster might start over with a new Raft log.
     pub(super) is_void: bool,
     listed_at: Option<u64>,
     voters_at: Option<u64>,
 }
 
-/// A member whose status has changed.
+/// A change in the status of one cluster member.
 pub(crate) struct Turn {
     pub(super) id: u64,
     pub(super) before: MemberStatus,
@@ -29,12 +31,12 @@ pub(crate) struct Turn {
 }
 
 impl Roster {
-    /// Returns the names of the nodes that vote.
+    /// Returns the names of the nodes that are Raft voters.
     pub(crate) fn voting(&self) -> Vec<String> {
         self.voters.iter().filter_map(|id| Some(self.members.get(id)?.node.clone())).collect()
     }
 
-    /// Records the next fact, and returns the changes of status that the fact reveals.
+    /// Records a simulation event, and returns the changes in member status that the event reveals.
     pub(crate) fn observe(&mut self, fact: &Fact) -> Vec<Turn> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {
@@ -65,18 +67,19 @@ impl Roster {
         Vec::new()
     }
 
-    /// Returns the newest member with this name, and its Raft id.
+    /// Returns the most recently added member with the given name, along with its Raft id.
     pub(super) fn named(&self, node: &str) -> Option<(u64, &Listed)> {
         self.members.iter().rfind(|(_, one)| one.node == node).map(|(id, one)| (*id, one))
     }
 }
 
-/// Facts for the tests of the checkers that follow the members.
+/// Builds simulation events for testing the checkers that track cluster membership.
 #[cfg(test)]
 pub(super) mod facts {
     use super::*;
 
-    /// Lists the members `n1`, `n2`, .. with these statuses, each in its first start.
+    /// Builds a member list in which the nodes `n1`, `n2` and so on have the given statuses. Every
+    /// member's boot counter is 1.
     pub(in crate::invariants) fn listed(index: u64, statuses: &[MemberStatus]) -> Fact {
         let member = |(id, status): (u64, &MemberStatus)| {
             (id, Listed { node: format!("n{id}"), status: *status, boot: 1 })

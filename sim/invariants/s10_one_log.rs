@@ -1,24 +1,28 @@
-//! S10, one log: all nodes apply the same commands in the same order, and no applied command is
-//! ever undone.
+//! S10, one log: all nodes apply the same Raft commands in the same order, and no applied command
+//! is ever undone.
 //!
 //! The checker observes the Raft data that each node writes to its disk, and the log entries that
 //! each node applies:
 //!
 //! * Each Raft term has only one leader. A node votes for only one member per term, and never votes
 //!   in a lower term than before.
-//! * If the logs of two nodes contain an entry with the same index and term, both logs are
-//!   identical up to this entry.
-//! * All nodes apply the same entry at each index of the log, and compute the same state. The
-//!   checker compares the hashes of the nodes' states after some of the log entries.
-//! * The log of a new leader contains every entry that any node had applied before the election.
+//! * If two nodes' logs contain an entry with the same index and term, the logs are identical up to
+//!   that entry.
+//! * All nodes apply the same entry at each index of the log, and compute the same state. To verify
+//!   this, the checker periodically compares hashes of the nodes' replicated state at the same log
+//!   index.
+//! * A new leader's log contains every entry that at least one node had applied before the
+//!   election.
 //! * A node never removes applied entries from the end of its log. A node applies log entries in
-//!   ascending order. A node removes entries from the beginning of its log only if its snapshot
-//!   includes them.
+//!   ascending order. A node purges entries from the beginning of its log only if its snapshot
+//!   covers those entries.
 //!
-//! The checker reconstructs the log of each node from the writes to the node's disk. A power cut
-//! can undo the latest writes, and the checker does not know which writes are lost. The checker can
-//! therefore miss a violation, but every violation that it reports is real. The checker stops when
-//! a majority of the disks has lost data.
+//! The checker reconstructs the log of each node from the writes to the node's disk. A power
+//! failure can undo the most recent disk writes, and the checker cannot tell which writes were
+//! lost. After a power failure, the checker's copy of a log might contain entries that the node has
+//! lost. Because of such lost entries, the checker might miss a violation, but it never reports a
+//! false one. This invariant is no longer checked after a majority of the nodes have lost data from
+//! their disks.
 //!
 //! Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, figure 3.2.
 
@@ -30,24 +34,25 @@ use crate::oracle::{Fact, RaftStep, Seen};
 /// The Raft term of a log entry, and a hash of its content.
 type Entry = (u64, u64);
 
-/// What the checker knows about one node.
+/// The checker's view of one node.
 #[derive(Debug, Default)]
 struct Node {
-    /// The Raft id with which the node last started.
+    /// The Raft id that the node had at its most recent boot.
     member: u64,
     log: BTreeMap<u64, Entry>,
-    /// Index of the last entry that the node's snapshot includes.
+    /// Index of the last log entry that the node's snapshot covers.
     snapshot: u64,
     purged: u64,
-    /// Index of the last entry that the node has ever applied.
+    /// The highest log index that the node has ever applied. This value is not reset when the node
+    /// restarts.
     applied: u64,
-    /// Index of the last entry that the node has applied since its last start. `None` if the node
-    /// has applied no entry since its last start.
+    /// Index of the last log entry that the node has applied since it booted. `None` if the node
+    /// has not applied any log entry since it booted.
     applied_now: Option<u64>,
-    /// The node's latest vote since its last start.
+    /// The most recent vote that the node has cast since it booted.
     vote: Option<(u64, u64, bool)>,
-    /// The node's previous vote. The previous vote becomes valid again if the disk fails to store
-    /// the latest vote.
+    /// The node's previous vote. If the latest vote cannot be written to disk, the node reverts to
+    /// its previous vote.
     vote_before: Option<(u64, u64, bool)>,
 }
 
@@ -56,13 +61,13 @@ struct Node {
 pub struct OneLog {
     nodes: BTreeMap<String, Node>,
     leaders: BTreeMap<u64, u64>,
-    /// Every entry that the log of any node has contained, by index and term. For each log entry,
-    /// the map stores a hash, and the term of the entry before it.
+    /// Every Raft log entry that has ever been stored on a node, keyed by index and term. For each
+    /// log entry, the map stores the entry's hash and the term of the preceding entry.
     held: BTreeMap<(u64, u64), (u64, Option<u64>)>,
     applied: BTreeMap<u64, Entry>,
     states: BTreeMap<u64, [u8; 32]>,
-    /// For each Raft term: the highest log index that any node had applied when the term began. A
-    /// term begins with its first vote or its first log entry.
+    /// For each Raft term, the highest log index that any node had applied before the term began. A
+    /// Raft term is considered to begin with the first vote or log entry in that term.
     before_term: BTreeMap<u64, u64>,
     void: bool,
 }
@@ -150,8 +155,8 @@ impl OneLog {
         is_new.then(|| self.is_complete(name, term)).flatten()
     }
 
-    /// Checks that the log of a new leader contains all entries that any node had applied before
-    /// the leader's term.
+    /// Checks that a new leader is not missing any applied log entries. The check covers only the
+    /// entries that some node had applied before the leader's term began.
     fn is_complete(&self, name: &str, term: u64) -> Option<String> {
         let last = *self.before_term.get(&term)?;
         let wanted = *self.applied.get(&last)?;
@@ -205,9 +210,12 @@ impl OneLog {
         let node = self.node(name);
         let before = node.applied_now.replace(index);
         node.applied = node.applied.max(index);
-        // A gap between the indexes of two applied log entries is no violation. The index that the
-        // checker knows for a snapshot can be too low, because the last entries in the snapshot may
-        // contain no command.
+        // A gap between the indexes of two applied log entries is not a violation. Some Raft log
+        // entries contain no command, and a snapshot might be taken just after such empty entries.
+        // A snapshot is reported to the checker with the index of its last non-empty entry. For
+        // example, suppose that a snapshot ends with a command at index 7, followed by empty
+        // entries 8 and 9. A node that restores this snapshot reports index 7 and then applies
+        // entry 10, so it appears to skip the two empty entries.
         if before.is_some_and(|before| index <= before) {
             return Some(format!("applies {index} after {before:?}"));
         }
@@ -269,8 +277,9 @@ mod tests {
         raft(node, RaftStep::Voted { term, leader, elected })
     }
 
-    /// Returns the facts with which each test begins. The cluster has three members, and member 1
-    /// leads Raft term 1. Members 1 and 2 have stored one log entry, and member 1 has applied it.
+    /// Returns the simulation events that set up each test. The cluster has three members, and
+    /// member 1 is the leader in Raft term 1. Members 1 and 2 have stored one log entry, and member
+    /// 1 has applied it.
     fn begun() -> Vec<Fact> {
         let numbered =
             (1..=3).map(|member| raft(&format!("n{member}"), RaftStep::Numbered(member)));

@@ -1,22 +1,25 @@
 //! S11, one home: only one node at a time is allowed to assign frame counters to a device's
-//! downlinks, and all nodes agree on this node.
+//! downlinks. All nodes agree on which node assigns a device's frame counters.
 //!
-//! The node that assigns frame counters to a device's downlinks is called the device's home. The
-//! replicated log grants ranges of frame counters to this node. The epoch of a device is a number
-//! that rises whenever another node becomes the home. The checker observes the granted ranges and
-//! the downlinks that nodes send:
+//! The node that assigns frame counters to a device's downlinks is called the device's home node.
+//! The cluster reserves ranges of the device's downlink frame counters for that node to use. Each
+//! new reservation of frame counters gets a higher epoch number (`home_epoch`). The checker watches
+//! which frame counters are reserved and which downlinks are sent:
 //!
-//! * After each log entry, all nodes agree which node is the home of a device, and which frame
-//!   counters are granted to this node.
-//! * Two nodes are never the home of a device in the same epoch.
-//! * When a node learns of a newer epoch of a device, it stops using the frame counters of older
-//!   epochs. The node has another 2 s to finish downlinks that it was already sending.
+//! * Nodes that have applied the same Raft log entry agree on which node owns each reserved frame
+//!   counter.
+//! * Two different nodes never hold reservations for the same device with the same `home_epoch`.
+//! * A node stops using its reserved frame counters when it learns that the cluster has made a
+//!   newer reservation for the same device. The node has a grace period of 2 s to finish sending
+//!   downlinks that are already in flight.
 //!
-//! If another node becomes the home of a device, the former home is allowed to use its own frame
-//! counters until it learns of the change. The log grants higher frame counters to the new home, so
-//! no frame counter is used twice. After a device has received a downlink from its new home, the
-//! device ignores downlinks from its former home. The checker ignores downlinks that a node sends
-//! after the receive window. The checker stops when a majority of the disks has lost data.
+//! When a new node takes over a device, the old node might not learn of this right away. Until it
+//! does, the old node is allowed to keep using its frame counters. No frame counter is used twice,
+//! because the node that takes over always receives higher frame counters than the old node. After
+//! the device has received a downlink from the new node, it ignores the old node's downlinks,
+//! because their frame counters are too low. The checker ignores downlinks that a node sends too
+//! late for the receive window. This invariant is no longer checked after a majority of the nodes
+//! have lost data from their disks.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
@@ -31,20 +34,21 @@ use super::numbers::{Counter, Home, Ranges, home_of};
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, RaftStep, Seen};
 
-/// Maximum time between a node's decision to send a downlink and the datagram to the gateway. A
-/// slow disk can delay the datagram. The downlink is useless after RX2, which opens 2 s after the
-/// uplink.
+/// The maximum delay from the moment a node decides to send a downlink until the node sends the
+/// datagram to the gateway. A slow disk can delay the datagram that carries a downlink. The
+/// downlink is useless after RX2, which opens 2 s after the uplink.
 const UNDER_WAY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 struct Known {
     granted: Ranges,
-    /// For each log entry: the ranges of frame counters that it grants, in their original order.
+    /// Maps a Raft log index to the frame counter ranges that the log entry reserved. The ranges
+    /// are listed in the order in which they were reserved.
     at: BTreeMap<u64, Vec<Grant>>,
     homes: BTreeMap<u32, u64>,
     left: std::collections::BTreeSet<u32>,
-    /// For each member of the cluster and each epoch: when the member first applied a log entry
-    /// with this epoch.
+    /// For each cluster member, records when the member first learned of each reservation of frame
+    /// counters. Members are identified by their Raft id, and reservations by their `home_epoch`.
     applied: BTreeMap<u64, BTreeMap<u32, Duration>>,
 }
 
@@ -54,8 +58,9 @@ struct Known {
 pub struct OneHome {
     counters: BTreeMap<Counter, Known>,
     members: BTreeMap<String, u64>,
-    /// For each node and device session: the log entry that the node is applying, and how many
-    /// granted ranges of this entry the checker has already seen.
+    /// One Raft log entry can reserve several frame counter ranges for the same session. This map
+    /// counts how many of the entry's ranges each node has reported so far for each session. The
+    /// map's values are pairs of the log index and the number of ranges.
     under_way: BTreeMap<(String, Counter), (u64, usize)>,
     lateness: Lateness,
     void: bool,
@@ -76,7 +81,9 @@ impl OneHome {
         let nth = place.1;
         place.1 += 1;
         let known = self.counters.entry(of).or_default();
-        // Ignore the result, because the checker of invariant S2 reports overlapping grants.
+        // `add` fails only if two reserved frame counter ranges overlap. Ignore the error here,
+        // because the `GrantedOnce` checker (invariant S2) already reports frame counters that are
+        // reserved twice.
         let _ = known.granted.add(grant);
         if let Some(member) = self.members.get(node) {
             let epochs = known.applied.entry(*member).or_default();
@@ -89,8 +96,8 @@ impl OneHome {
         }
         let all = known.at.entry(index).or_default();
         match all.get(nth) {
-            // Another node has already applied this log entry, or the same node applied it before a
-            // restart.
+            // The checker has seen this log entry before, either on a different node or before this
+            // node restarted.
             Some(other) if other != grant => {
                 Some(format!("{of:?} at {index}: {node} has {grant:?}, another {other:?}"))
             }
@@ -104,7 +111,8 @@ impl OneHome {
 
     fn handed(&mut self, at: Duration, of: Counter, number: u32, is_late: bool) -> Option<String> {
         let known = self.counters.get_mut(&of)?;
-        // Record late downlinks too, because the node may send the same downlink again in RX2.
+        // Remember the frame counter even if the downlink missed its receive window. Otherwise, a
+        // second attempt in RX2 would look like a new downlink.
         if !known.left.insert(number) || is_late {
             return None;
         }
@@ -170,9 +178,9 @@ mod tests {
         judge(&mut OneHome::default(), begin.into_iter().chain(history))
     }
 
-    /// Returns facts in which the node n2 becomes the new home of the device with log entry 2. If
-    /// `first_knows` is true, the former home n1 also applies log entry 2. At the end, nothing
-    /// happens for 3 s.
+    /// Returns simulation events in which node n2 takes over a device's downlinks from node n1.
+    /// Node n1 applies the Raft log entry that hands the device to n2 only if `first_knows` is
+    /// true. The sequence of events ends with 3 s of idle time.
     fn taken_over(first_knows: bool) -> Vec<Fact> {
         let second = (2, 2, 16, 32);
         let learns = first_knows.then(|| granted_at("n1", 2, second));

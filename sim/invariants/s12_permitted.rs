@@ -1,14 +1,17 @@
-//! S12, permitted: nodes send a downlink, join-accept, acknowledgement or event only if an entry of
-//! the replicated log permits it. The cluster never loses such a log entry.
+//! S12, permitted: a node sends a downlink, join-accept, acknowledgement or event only if a
+//! committed Raft log entry authorizes it. After a node has acted on a log entry, the cluster never
+//! loses that entry.
 //!
-//! The checker records what the nodes send to gateways and clients. After the simulation, the
-//! simulator applies the replicated log from the nodes' disks once more. The log must permit
-//! everything that the nodes have sent. The checker therefore notices if the cluster has lost a log
-//! entry after a node had acted on it. If the cluster is founded again on empty disks, the checker
-//! ignores everything that nodes sent before.
+//! The checker records what the nodes send to gateways and clients. After the run, the simulator
+//! reads the Raft log from the nodes' disks and replays it. Every message sent to a gateway or
+//! client must be authorized by an entry in the replayed log. For example, if a node sent a
+//! join-accept, the log must show that the cluster accepted the join-request. If a message has no
+//! matching entry in the replayed log, the cluster might have lost the entry after a node acted on
+//! it. If the disks are wiped and a new cluster is created, the checker ignores all messages that
+//! the old cluster sent.
 //!
-//! A node that is cut off can acknowledge an uplink that only waits for the log. The checker of
-//! invariant S7 examines these acknowledgements.
+//! During a network partition, a node is allowed to acknowledge an uplink that is buffered on disk
+//! but not yet committed. Such early acknowledgements are checked by invariant S7 instead.
 //!
 //! Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.5.
 
@@ -21,7 +24,8 @@ use super::kept::KeptUplinks;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Event, Fact, Permits, Reading, Seen};
 
-/// Something that a node has sent, and that an entry of the replicated log must permit.
+/// A message that a node sends to a gateway or client. A node is allowed to send the message only
+/// after the cluster has committed the corresponding Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
     Number(DevEui, DevAddr, u32),
@@ -30,14 +34,15 @@ enum Effect {
     Delivery(Event),
 }
 
-/// Checks that the replicated log permits everything that nodes have sent (invariant S12).
+/// Checks invariant S12: a Raft log entry must authorize every outgoing downlink, join-accept,
+/// acknowledgement and event.
 #[derive(Debug, Default)]
 pub struct Permitted {
-    /// For each downlink, join-accept, acknowledgement and event: when a node first sent it.
+    /// Maps each outgoing message to the time at which a node first sent it.
     effects: BTreeMap<Effect, Duration>,
-    /// The MQTT clients that have connected since the cluster was founded again on empty disks;
-    /// `None` if the cluster was founded only once. A client that connected to the old cluster may
-    /// still receive events of the old cluster.
+    /// The MQTT clients that have connected since the disks were wiped and a new cluster was
+    /// created. `None` if the simulation has not wiped the disks. A client that connected before
+    /// the disks were wiped might continue to receive events from the old cluster.
     listening: Option<BTreeSet<String>>,
     kept: KeptUplinks,
     judged: bool,

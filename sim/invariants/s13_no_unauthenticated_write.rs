@@ -1,12 +1,14 @@
-//! S13, no unauthenticated write: nodes write no forged, altered or unknown radio frame to the
-//! replicated log.
+//! S13, no unauthenticated write: forged frames, altered frames and frames from unknown devices
+//! never reach the Raft log.
 //!
-//! The checker compares the log entries about radio frames with the frames that simulated devices
-//! have sent. Each frame in the log must come from a simulated device, and only registered gateways
-//! may have received it. If a log entry reports a downlink as sent, a node must have sent this
-//! downlink to a gateway. The checker does not examine who sent the report, because the gateway
-//! protocol authenticates a TX_ACK only by its token. The checker ignores reports about downlinks
-//! after a fault that flips bits, forges frames or gives two gateways the same EUI.
+//! The checker compares the radio frames in the Raft log with the frames that the simulated devices
+//! actually sent. Every frame in the Raft log must come from a simulated device, and every gateway
+//! listed as receiving the frame must be registered. If a log entry reports a downlink as sent, a
+//! node must have sent this downlink to a gateway. The checker does not verify who sent a TX_ACK,
+//! because the gateway protocol authenticates a TX_ACK only by its token. The simulator can inject
+//! faults such as bit flips, forged frames, or two gateways with the same EUI. After the simulator
+//! injects such a fault, the checker no longer verifies the log entries that report a downlink as
+//! sent.
 //!
 //! Source: LoRaWAN 1.0.3 §4.4, §6.2.4.
 
@@ -20,8 +22,8 @@ use store::Command;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Seen};
 
-/// The fields of an uplink that a log entry contains: device, frame counter, FPort, payload, and
-/// whether the uplink is confirmed.
+/// The uplink fields that are stored in a Raft log entry: DevEUI, frame counter, FPort, payload and
+/// the confirmed flag.
 type Frame = (DevEui, u32, Option<u8>, Bytes, bool);
 
 /// Checks that nodes write only genuine radio frames to the replicated log (invariant S13).
@@ -32,7 +34,8 @@ pub struct NoUnauthenticatedWrite {
     asked: BTreeSet<(JoinEui, DevEui, DevNonce)>,
     handed: BTreeSet<(DevEui, u32)>,
     gateways: BTreeSet<GatewayEui>,
-    /// True if a node may have sent a downlink that the simulator could not assign to a device.
+    /// True if a node might have sent a downlink that the simulator could not attribute to any
+    /// device.
     doubtful: bool,
 }
 
@@ -79,8 +82,8 @@ impl NoUnauthenticatedWrite {
 
     fn report(&self, record: &RecordTxAck) -> Option<String> {
         let downlink = (record.dev_eui, record.f_cnt_down);
-        // The checker ignores reports that a downlink was not sent, because the node may have been
-        // unable to send the downlink.
+        // A TX_ACK record is checked only if it says that the downlink was transmitted. A node can
+        // legitimately report a failure for a downlink that it never managed to send to a gateway.
         let left = self.doubtful || self.handed.contains(&downlink);
         let phantom = record.status == Some(TxStatus::Ok) && !left;
         phantom.then(|| format!("{downlink:?} reported as sent, but it never left a node"))

@@ -1,14 +1,15 @@
-//! S14, secrets: no key, password or cookie leaves a node unencrypted.
+//! S14, secrets: no key, password or cluster cookie leaves a node unencrypted.
 //!
-//! The checker is a scanner that knows every secret of the simulated world, for example all keys of
-//! the devices. The scanner searches for these secrets in datagrams, TCP streams, disk writes, log
-//! lines and panic messages. The scanner finds a secret as raw bytes, in hexadecimal and in base64.
-//! The scanner knows both alphabets of base64, and all three alignments of a secret in base64. The
-//! scanner also searches for reversed bytes, because programmers easily confuse the byte orders of
-//! keys and EUIs.
+//! The checker knows every secret in the simulation, such as the device keys, and scans the nodes'
+//! output for them. The scanner searches datagrams, TCP streams, disk writes, log lines and panic
+//! messages for leaked secrets. The scanner finds a secret as raw bytes, in hexadecimal and in
+//! base64. The scanner recognizes secrets in both standard and URL-safe base64. A secret is
+//! detected even if it was base64-encoded as part of a longer message, at any byte offset. Keys and
+//! EUIs are easily written in the wrong byte order, so the scanner also searches for each secret
+//! with its bytes reversed.
 //!
-//! The scanner ignores two kinds of data that contain secrets on purpose: the answers of the API,
-//! and the MQTT password that a client sends to the node.
+//! Secrets legitimately appear in two places: in API responses, and in the password that an MQTT
+//! client sends. API responses and MQTT client passwords are therefore exempt from the leak check.
 //!
 //! Source: CWE-312, CWE-319, CWE-532.
 
@@ -20,23 +21,31 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
 use super::Violation;
 
-/// Length in bytes of the blocks into which the secret scanner divides all data. The scanner looks
-/// up each block in a table of all secrets.
+/// The block size, in bytes, that the scanner uses when it searches data for leaked secrets. The
+/// scanner keeps a table of eight-byte substrings taken from all known secrets. When eight bytes of
+/// a node's output match part of a secret, the scanner checks whether the whole secret is there.
 const WINDOW: usize = 8;
-/// Minimum length in bytes of an encoded secret that the scanner searches for. A shorter secret
-/// might not contain a complete block of [`WINDOW`] bytes.
+/// The length in bytes of the shortest search pattern. The scanner ignores search patterns that are
+/// shorter than this minimum. The scanner splits its input into consecutive blocks of [`WINDOW`]
+/// bytes and looks up each block separately. A leaked secret is therefore found only if it covers
+/// at least one whole block. With 8-byte blocks, 15 bytes is the shortest length that covers a
+/// whole block wherever the secret starts.
 const FORM_LEN_MIN: usize = 2 * WINDOW - 1;
 /// Maximum length of a secret in bytes: a key of 256 bits.
 const SECRET_LEN_MAX: usize = 32;
-/// Number of bytes that the secret scanner remembers from the end of each chunk of data. The
-/// scanner can therefore find a secret that continues in the next chunk. This number is the length
-/// of the longest encoded secret minus one.
+/// The scanner receives data in chunks, and remembers this many bytes from the end of each chunk.
+/// The scanner prepends these bytes to the next chunk, so that it also finds a secret that is split
+/// across two chunks. The longest encoded secret is 64 hex digits. If a 64-byte string is split
+/// across two chunks, at most 63 of its bytes are in the first chunk.
 const TAIL_LEN: usize = 2 * SECRET_LEN_MAX - 1;
-/// Size of the secret scanner's bitmap, in bits per stored block. With a smaller bitmap, the
-/// scanner would too often suspect harmless data.
+/// The leak scanner checks a bitmap first, to avoid most lookups in its table of substrings. The
+/// bitmap has at least this many bits per table entry. With fewer bits, hash collisions would cause
+/// too many unnecessary table lookups.
 const BITS_PER_WINDOW: usize = 16;
-/// Maximum number of channels, such as TCP streams, for which the secret scanner remembers the last
-/// bytes. If a further channel appears, the scanner forgets the last bytes of one channel.
+/// The maximum number of output streams, such as TCP connections, that the leak scanner tracks at
+/// once. For each output stream, the leak scanner remembers the last few bytes, in case a secret is
+/// split across two writes. When this limit is reached, the scanner stops tracking one stream to
+/// make room for the next.
 const TAILS_MAX: usize = 4_096;
 
 /// One encoded form of a secret, for example its hexadecimal text.
@@ -49,24 +58,28 @@ struct Form {
 
 /// Searches for unencrypted secrets in the data that leaves a node (invariant S14).
 ///
-/// The secret scanner divides the data into blocks of eight bytes, and looks up each block in a
-/// table of all secrets. Each encoded secret has at least `FORM_LEN_MIN` bytes, so it always
-/// contains a complete block. For most blocks, a small bitmap already shows that the table does not
-/// contain them. A new secret needs a few hundred entries in the table. A search automaton would be
-/// slower, because each of the thousands of session keys in a simulation would change the whole
-/// automaton.
+/// The scanner splits the data into eight-byte blocks, and looks up each block in a table of
+/// substrings of all known secrets. However a leaked secret is aligned, it fills at least one whole
+/// block if it is at least `FORM_LEN_MIN` bytes long. A small Bloom filter rules out most blocks of
+/// data before the slower table lookup. Adding a secret is cheap, because it creates fewer than a
+/// hundred table entries. A string-matching automaton would be slower than this table, because it
+/// would have to be rebuilt for every new secret. A single simulation adds thousands of session
+/// keys as secrets.
 #[derive(Debug)]
 pub struct Secrets {
     forms: Vec<Form>,
-    /// The first blocks of eight bytes of each encoded secret, one for each alignment. Each entry
-    /// contains the bytes of the block, the index of the encoded secret, and the position of the
-    /// block in it.
+    /// A lookup table of eight-byte substrings of the known secrets. A leaked secret can start at
+    /// any position within an eight-byte block of scanned data. To match every alignment, the table
+    /// holds the eight-byte substrings at offsets 0 to 7 of each encoded secret. Each entry holds a
+    /// substring, the secret's index in `self.forms`, and the substring's offset within the secret.
     windows: BTreeSet<(u64, usize, usize)>,
-    /// A bitmap with one bit for each possible hash of a block of eight bytes.
+    /// A Bloom filter that avoids most lookups in `self.windows`. The filter uses a single hash
+    /// function, so each substring of a secret sets one bit.
     bitmap: Vec<u64>,
     tails: BTreeMap<(String, String), Vec<u8>>,
-    /// The violations that the secret scanner has already reported: the index of the encoded
-    /// secret, and the node and channel in which the scanner found it.
+    /// The leaked secrets that have already been reported. Each entry holds the index of the search
+    /// pattern that matched, and the location of the leak. For example, the location "n1 disk"
+    /// means the disk of node n1.
     told: BTreeSet<(usize, String)>,
     known: BTreeSet<Vec<u8>>,
     scanned: u64,
@@ -87,11 +100,11 @@ impl Default for Secrets {
 }
 
 impl Secrets {
-    /// Adds a secret for which the scanner must search from now on. The scanner ignores encoded
-    /// forms of a secret that are shorter than 15 bytes. If a secret is longer than 32 bytes, the
-    /// scanner searches only for its first 32 bytes.
+    /// Adds a secret to the set that the scanner searches for. The scanner searches for the secret
+    /// in several encodings, but skips encodings that are shorter than 15 bytes. If a secret is
+    /// longer than 32 bytes, the scanner searches only for its first 32 bytes.
     ///
-    /// * `name`: the name of the secret in reports of violations.
+    /// * `name`: the name that identifies the secret in violation reports.
     pub fn guard(&mut self, name: &str, secret: &[u8]) {
         let secret = &secret[..secret.len().min(SECRET_LEN_MAX)];
         if !self.known.insert(secret.to_vec()) {
@@ -126,12 +139,12 @@ impl Secrets {
         }
     }
 
-    /// Searches for all known secrets in bytes that leave a node.
+    /// Scans a chunk of a node's output for all known secrets.
     ///
-    /// * `whose`: the node that the bytes leave.
+    /// * `whose`: the name of the node that produced the output.
     /// * `channel`: the destination of the bytes, for example "datagram", "stream 17", "disk" or
-    ///   "log". The scanner also finds a secret that is split between two calls for the same
-    ///   channel.
+    ///   "log". A secret is detected even if it is split across two consecutive chunks that one
+    ///   node sends to the same destination.
     pub fn look(
         &mut self,
         at: Duration,
@@ -189,12 +202,13 @@ impl Secrets {
         })
     }
 
-    /// Returns the position of a block's bit in the bitmap.
+    /// Hashes eight bytes of data to a bit index in the bitmap.
     fn bit(&self, window: u64) -> usize {
-        // Fibonacci hashing: the upper bits of the product depend on all bits of the block.
+        // Fibonacci hashing: multiply by a constant and keep the upper bits, which depend on all
+        // bits of the input.
         let hash = window.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
-        // The length of the bitmap is a power of two, so a mask can replace the division. Without
-        // the mask, a scan would spend most of its time on divisions.
+        // The bitmap's length is a power of two, so a bit mask can replace the modulo operation.
+        // With the `%` operator, the scanner would spend most of its time on integer division.
         usize::try_from(hash).unwrap_or(0) & (self.bitmap.len() * 64 - 1)
     }
 }
@@ -213,9 +227,11 @@ fn forms_of(secret: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
         forms.push((name, lower.into_bytes()));
     }
     for before in 0..3 {
-        // The base64 text of a secret depends on the number of bytes before the secret. The first
-        // and last characters of this text can also depend on neighbouring bytes. The scanner
-        // therefore searches only for the characters that depend on the secret alone.
+        // Base64 encodes bytes in groups of three, so the encoding of an embedded secret depends on
+        // the secret's offset modulo 3. One base64 character can mix bits from two adjacent bytes.
+        // If a secret is part of a longer message, its first and last base64 characters can
+        // therefore depend on the surrounding bytes. Leave those characters out of the search
+        // pattern, because the rest of the message is unknown.
         let mut shifted = vec![0; before];
         shifted.extend(secret);
         let (first, last) = ((before * 8).div_ceil(6), shifted.len() * 8 / 6);
@@ -235,7 +251,7 @@ mod tests {
 
     use super::*;
 
-    /// A key that contains bytes for which the two base64 alphabets have different characters.
+    /// This test key produces characters that differ between standard and URL-safe base64.
     const KEY: [u8; 16] =
         [0xFB, 0xEF, 0xBE, 0xFF, 0xFE, 5, 6, 7, 8, 9, 10, 11, 12, 0xFB, 0xFF, 0xFE];
 

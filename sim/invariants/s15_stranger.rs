@@ -1,13 +1,14 @@
-//! S15, strangers: a host that does not know the cluster's cookie gets no data from a node, and
-//! never becomes a member of the cluster.
+//! S15, unauthenticated peers: nodes send no data to a host that does not know the cluster cookie
+//! (the shared secret). A host without the cookie never becomes a cluster member.
 //!
-//! In every simulation with several nodes, a simulated attacker connects to the port on which nodes
-//! listen for each other. This attacker is called the stranger. The stranger sends random bytes,
-//! half a handshake, a handshake that is too long, or a recorded handshake with one flipped bit.
-//! Nodes must not answer any of these messages. A node answers only an exact copy of a recorded
-//! first handshake message. After this answer, the node sends nothing more, because the stranger
-//! cannot continue the handshake. The cluster must admit only simulated nodes as members, and never
-//! the stranger.
+//! In every multi-node simulation, a simulated attacker connects to the port that the nodes use to
+//! talk to each other. The code and the reports call the simulated attacker "the stranger". The
+//! attacker sends random bytes, a truncated handshake, an oversized handshake, or a recorded
+//! handshake with one bit flipped. Nodes must not respond to any malformed handshake. The attacker
+//! can get a response only by replaying the exact first message of a genuine handshake. After
+//! responding to a replayed message, the node sends nothing more, because the attacker cannot
+//! complete the handshake. The cluster must admit only the simulation's legitimate nodes as
+//! members, never the attacker.
 //!
 //! Source: Noise Protocol Framework, revision 34, §9.
 
@@ -18,16 +19,15 @@ use store::Command;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Seen};
 
-/// Length in bytes of a node's answer in the handshake, including the two bytes of the length
-/// field.
+/// Length in bytes of a node's handshake response, including the two-byte length prefix.
 const HANDSHAKE_LEN: usize = 2 + 96;
 
-/// Checks that nodes send no data to a stranger, and never admit a stranger as a member (invariant
-/// S15).
+/// Checks that nodes never send data to an unauthenticated peer or admit such a peer as a member
+/// (invariant S15).
 #[derive(Debug, Default)]
 pub struct Stranger {
     knocks: u64,
-    /// The names of the simulated machines on which a node has started.
+    /// The names of the simulated machines on which a node has been started.
     nodes: BTreeSet<String>,
 }
 

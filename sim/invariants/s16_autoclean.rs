@@ -1,15 +1,22 @@
-//! S16, cleaning: the cluster cleans only members that were away for the time `cluster.autoclean`,
-//! one at a time, and never so many that fewer than `cluster.min_members` remain.
+//! S16, cleaning: the cluster never marks an unreachable member as lost too early. The member must
+//! first have been unreachable for the time set in `cluster.autoclean`. Members are marked as lost
+//! one at a time, and at least `cluster.min_members` members always remain.
 //!
-//! To clean a member means to decide that the cluster no longer waits for it. The checker observes
-//! the log entries with these decisions. It compares them with what the simulator knows about the
-//! members: which of them run, and whether a fault disturbs the network.
+//! The cluster marks a member as lost by setting its status to `cleaned`. The checker watches the
+//! Raft log for these status changes. The checker compares each status change with the true state
+//! of the simulation: which members are running, and whether a network fault is active.
 //!
-//! * A member counts as reachable after it has run for 5 s without such a fault. It must not be
-//!   cleaned until the time `cluster.autoclean` has passed after that.
-//! * The first node that applies a log entry was on the majority side a moment before. This node
-//!   counts as reachable, too, so a minority must not clean it.
-//! * A log entry cleans at most one member, and enough other members remain.
+//! * The checker considers a member reachable after it has been running for 5 s with no network
+//!   fault active. The `cluster.autoclean` timeout is measured from the last moment at which the
+//!   member was reachable. The cluster must not mark the member as lost before this timeout
+//!   expires.
+//! * A log entry is applied only after a majority has stored it. The first node to apply an entry
+//!   must have just learned of the commit, so that node was recently in contact with a majority.
+//!   The checker accepts this contact as proof that the node was reachable, even during a network
+//!   fault. During a network partition, nodes on the majority side must therefore never be marked
+//!   as lost.
+//! * Each log entry sets the status `cleaned` for at most one member. The cluster must not mark a
+//!   member as lost if that would leave fewer than `cluster.min_members` members.
 //!
 //! Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, §4.
 
@@ -22,36 +29,40 @@ use store::{Command, MemberStatus, Proposal};
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, RaftStep, Seen};
 
-/// Time after which the leader hears a member again that runs undisturbed.
+/// The time within which the leader notices that a member is reachable again, provided that no
+/// fault interferes.
 const NOTICED: Duration = Duration::from_secs(5);
-/// The leader's clock can run faster than the simulated time by this share: 1/50.
+/// The leader's clock is allowed to run up to 2% (one part in 50) faster than simulated time.
 const DRIFT: u32 = 50;
 
-/// Checks that only members that are away are cleaned (invariant S16).
+/// Checks that the cluster waits long enough before it gives up on an unreachable member (invariant
+/// S16).
 #[derive(Debug, Default)]
 pub struct Autoclean {
     after: Duration,
     min_members: usize,
-    /// The Raft id of each node, by the node's name.
+    /// Maps each node's name to its Raft id.
     ids: BTreeMap<String, u64>,
     running: BTreeSet<String>,
-    /// Since when each node has run without a disturbance; `None` while it does not.
+    /// The time at which each node's current period of fault-free operation began. `None` while the
+    /// node is down or a network fault is active.
     calm_since: BTreeMap<String, Option<Duration>>,
-    /// When each node was last reachable.
+    /// The time at which each node was last reachable.
     reachable: BTreeMap<String, Duration>,
-    /// Number of present faults that disturb the network between nodes.
+    /// The number of active faults that disrupt communication between nodes.
     disturbances: usize,
-    /// The members according to the log, and whether each one is cleaned.
+    /// The members recorded in the Raft log. The value is true if the member was unreachable for so
+    /// long that the cluster declared it lost (status `cleaned`).
     members: BTreeMap<u64, bool>,
     /// Index of the last log entry that the checker has examined.
     last: u64,
-    /// Index of the newest entry that any node has applied.
+    /// Index of the newest Raft log entry that at least one node has applied.
     decided: u64,
     cleaned: usize,
 }
 
 impl Autoclean {
-    /// Ends the calm time of a node, or of all nodes.
+    /// Records that a fault has just affected `node`, or all nodes if `node` is `None`.
     fn disturb(&mut self, at: Duration, node: Option<&str>) {
         for (name, since) in &mut self.calm_since {
             if node.is_none_or(|node| node == name)
@@ -76,7 +87,7 @@ impl Autoclean {
         }
     }
 
-    /// Returns when the node was last reachable.
+    /// Returns the time at which the node was last reachable.
     fn last_reachable(&self, at: Duration, node: &str) -> Option<Duration> {
         let since = self.calm_since.get(node).copied().flatten();
         let is_calm = since.is_some_and(|since| at > since + NOTICED);
@@ -173,7 +184,7 @@ impl Invariant for Autoclean {
     }
 }
 
-/// Returns whether nodes can lose each other because of this fault.
+/// Returns whether this kind of fault can prevent nodes from reaching each other.
 const fn disturbs(kind: FaultKind) -> bool {
     matches!(
         kind,
@@ -219,7 +230,8 @@ mod tests {
         Fact::Fault { kind: FaultKind::Partition, target: String::new(), begins }
     }
 
-    /// Returns what the checker finds. Between two facts passes one second.
+    /// Runs the checker on the given simulation events, and returns the violations that it reports.
+    /// Consecutive events are one simulated second apart.
     fn found(facts: impl IntoIterator<Item = Fact>) -> Vec<String> {
         judge(&mut Autoclean::default(), begins().into_iter().chain(facts))
     }

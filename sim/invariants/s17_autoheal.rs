@@ -1,16 +1,24 @@
-//! S17, healing: a member that was away returns in a fixed order of steps.
+//! S17, healing: a member that was unreachable must catch up with the Raft log before the cluster
+//! reports it as up.
 //!
-//! The checker follows the status of each member in the replicated log:
+//! The checker tracks the status of each member in the Raft log:
 //!
-//! * A member that was `down` or `cleaned` becomes `healing` before it becomes `up`. A cleaned
-//!   member that is elected leader skips this step, because a leader has the whole log.
-//! * A member becomes `up` only after it has caught up. It lacks fewer than 100 of the log entries
-//!   that were decided before it began to heal.
-//! * In the mode `reboot`, only a member that was cut off restarts its services, and only once for
-//!   each split.
-//! * A leader restarts one member at a time. It waits up to 60 s for the previous one.
+//! * An unreachable member has the status `down`, or `cleaned` after a long absence. A member that
+//!   comes back must first get the status `healing`, which means that it is catching up. A member's
+//!   status must not change directly from `down` or `cleaned` to `up`. There is one exception: a
+//!   member that is elected leader can go directly from status `cleaned` to `up`. A leader already
+//!   has the complete log, so it is allowed to skip the catch-up phase (`healing`).
+//! * A member's status becomes `up` only after the member has caught up with the Raft log. Suppose
+//!   that the log entry at index N set the member's status to `healing`. The member has caught up
+//!   when its last applied log index is greater than N - 100.
+//! * If `cluster.autoheal_mode` is `reboot`, a member restarts its services as part of rejoining. A
+//!   member that was not isolated by a network partition must not restart its services. A member
+//!   restarts its services at most once after each network partition.
+//! * The leader asks only one member at a time to restart. The leader waits up to 60 s for a
+//!   restarting member to come back before it restarts the next member.
 //!
-//! The invariants S7 and V4 check that a healing member loses no waiting uplink.
+//! A member must not lose the uplinks that it buffered on disk while it was unreachable. That
+//! guarantee is checked separately, by invariants S7 and V4.
 //!
 //! Source: docs/cluster.md.
 
@@ -23,20 +31,24 @@ use super::roster::{Roster, Turn};
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, MemberStep, RaftStep, Seen};
 
-/// A member has caught up if it lacks fewer than this number of log entries.
+/// A member has caught up if it is behind by fewer than this many log entries.
 const LEVEL_WITHIN: u64 = 100;
-/// Time for which a leader waits for a restarting member, less a margin for drifting clocks.
+/// How long the leader must wait for a restarting member. The leader waits up to 60 s for the
+/// member to come back, but a leader with a fast clock stops waiting slightly earlier. To allow for
+/// clock drift, the checker requires a wait of only 55 s.
 const REBOOT_MAX: Duration = Duration::from_secs(55);
 
-/// Checks the order in which members return (invariant S17).
+/// Checks the sequence of steps by which unreachable members rejoin the cluster (invariant S17).
 #[derive(Debug, Default)]
 pub struct Autoheal {
     roster: Roster,
     /// Index of the newest entry that each node has ever applied.
     applied: BTreeMap<String, u64>,
-    /// Index of the log at the moment when each member began to heal.
+    /// The log index at which each member entered the catch-up phase (status `healing`).
     healing_from: BTreeMap<u64, u64>,
-    /// The start in which each member last became `down`. The member's restart removes the entry.
+    /// The boot counter that each member had when it was marked as `down`. The checker uses it to
+    /// verify that a member restarts only after being unreachable. A member is removed from this
+    /// map when it restarts.
     down_in: BTreeMap<u64, u64>,
     /// The leader of each term.
     leaders: BTreeMap<u64, u64>,
@@ -45,11 +57,11 @@ pub struct Autoheal {
     reboots: usize,
 }
 
-/// The latest restart that a leader has asked for.
+/// The most recent restart request that the leader has sent to a member.
 #[derive(Clone, Copy, Debug)]
 struct Reboot {
     id: u64,
-    /// Number of the start that the restart ends.
+    /// The member's boot counter before the restart.
     boot: u64,
     term: u64,
     at: Duration,
@@ -132,7 +144,9 @@ mod tests {
     use super::super::roster::facts::{applied, listed};
     use super::*;
 
-    /// Returns what the checker finds after `n2` and `n3` were down for 300 log entries.
+    /// Runs the checker on the given simulation events, and returns the reported violations. Every
+    /// test starts in the same situation: nodes `n2` and `n3` are down, and both lag 300 entries
+    /// behind in the Raft log.
     fn found(facts: impl IntoIterator<Item = Fact>) -> String {
         let split = [listed(1, &[Up, Up, Up]), listed(2, &[Up, Down, Down]), applied("n1", 300, 1)];
         judge(&mut Autoheal::default(), split.into_iter().chain(facts)).join("\n")

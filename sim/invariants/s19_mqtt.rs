@@ -1,40 +1,52 @@
-//! S19, MQTT: the broker delivers messages as the MQTT standard demands. No client receives a
-//! message that its account is not allowed to read.
+//! S19, MQTT: the broker delivers messages as the MQTT standard requires.
 //!
-//! The checker compares the messages that simulated clients publish and receive:
+//! The checker compares the messages that simulated clients publish with the messages that they
+//! receive:
 //!
-//! * A message with QoS 1 arrives at least once while the client's session exists. A message with
-//!   QoS 0 arrives at most once.
-//! * Only repeated deliveries have the DUP flag.
-//! * Messages of one publisher on one topic arrive in their original order. The server's events
-//!   arrive in the order of the event log.
-//! * No client receives a message that was never published, or that its account is not allowed to
-//!   read.
+//! * A QoS 1 message is delivered at least once, provided that the subscriber's session continues
+//!   to exist. A message with QoS 0 arrives at most once.
+//! * The DUP flag is set only on redeliveries.
+//! * Messages from the same publisher on the same topic arrive in the order in which they were
+//!   published. Clients receive the server's events in the order in which they appear in the event
+//!   log.
+//! * No client receives a message that was never published. No client receives a message on a topic
+//!   that the client's account is not allowed to read.
 //! * The broker uses only one connection per client at a time.
 //! * The broker never loses a persistent session.
-//! * The retained message of a topic is the last retained message that the broker has acknowledged.
+//! * For each topic, the broker stores the latest retained message that it has acknowledged to a
+//!   publisher.
 //!
-//! The checker compares the broker with a simple model that sends every message to every
+//! The checker compares the broker with a simple reference model that sends every message to every
 //! subscriber. A client must receive each acknowledged message that was published while the client
-//! was subscribed. The checker reports missing messages only at the end of the simulation, and only
-//! for clients that must work at the end. With `clients.rounds`, further clients check QoS 2,
-//! wills, new routes and shared subscriptions across nodes (`sim/world/rounds/mod.rs`).
+//! was subscribed. The checker looks for missing messages only at the end of the simulation.
+//! Shortly before the simulation ends, the simulator picks a random subset of the clients and
+//! clears their faults. Only the clients in that subset are checked for missing messages. The
+//! scenario key `clients.rounds` enables extra tests with additional clients. These tests cover QoS
+//! 2, wills, shared subscriptions and the propagation of new subscriptions between nodes (see
+//! `sim/world/rounds/mod.rs`).
 //!
 //! In a cluster with several nodes, the following deviations from the MQTT standard are allowed:
 //!
-//! * A node remembers only its own deliveries to a client. The node forgets these deliveries when
-//!   it restarts, or when the client connects to another node. After a node has forgotten a
-//!   delivery, it can deliver the message again without the DUP flag. A client can also receive an
-//!   older event once more if its session begins at a node that has not applied the newest log
-//!   entries.
-//! * A client can give up a connection attempt and connect to another node. If the first node
-//!   accepts the abandoned attempt later, the first node takes over the client's session. The node
-//!   with the current connection then forgets its deliveries to the client.
-//! * A node that is cut off cannot know that its client has connected to another node. Two
-//!   simultaneous connections of one client are therefore allowed during a fault.
-//! * A message or a take-over needs a moment to reach another node, and longer during a fault.
-//! * A Raft follower can store a retained message shortly after the publisher has received the
-//!   acknowledgement.
+//! * A node knows which messages it has delivered to a client, but not which messages other nodes
+//!   have delivered. A node loses its record of delivered messages when it restarts, or when the
+//!   client connects to another node. A node that has forgotten a delivery is allowed to send the
+//!   message again without the DUP flag. A lagging node publishes each event later than the other
+//!   nodes do. Suppose that a client receives an event from one node, and then starts a new session
+//!   on a lagging node. When the lagging node catches up and publishes the same event, the client
+//!   receives a duplicate.
+//! * A client can abandon a connection attempt and connect to another node. If the CONNECT packet
+//!   of the abandoned attempt is delayed, it can arrive after the client has connected elsewhere. A
+//!   delayed CONNECT looks like a new connection from the same client, so the broker closes the
+//!   client's current connection (a session takeover). After a takeover, the client's previous node
+//!   loses its record of the messages that it has delivered to the client.
+//! * A node that is isolated by a network partition cannot learn that one of its clients has
+//!   connected to another node. During a fault, a client is allowed to have two connections at the
+//!   same time, because the node with the old connection might be unreachable.
+//! * Messages and session takeovers take a short time to propagate between nodes, and they take
+//!   longer during a fault.
+//! * The broker can acknowledge a retained message shortly before every Raft follower has stored
+//!   it. For a moment, a follower might therefore send the previous retained message to new
+//!   subscribers.
 //!
 //! Source: MQTT 5.0 §3.1.2.4, §3.3.1, §4.3, §4.4, §4.6, and the same sections of MQTT 3.1.1.
 
@@ -57,11 +69,10 @@ use session::{Asked, Client, Item, Kept, Link, Owed};
 
 /// The QoS with which the server publishes its events.
 const EVENT_QOS: u8 = 1;
-/// Maximum time from the acknowledgement of a message until all nodes store the message, if no
-/// fault is active.
+/// An acknowledged message must reach every node within this time, unless a fault is active.
 const FOLLOWS: Duration = Duration::from_millis(500);
-/// Time after an unanswered connection attempt during which a node can still open a session for
-/// this attempt.
+/// A node might still process a CONNECT for up to this long after the client has abandoned the
+/// connection attempt.
 const LATE_MAX: Duration = Duration::from_secs(30);
 
 /// Checks that the broker delivers MQTT messages correctly (invariant S19).
@@ -71,19 +82,20 @@ pub struct Mqtt {
     clients: BTreeMap<String, Client>,
     /// When each uplink was first sent by its device.
     sent: BTreeMap<Reading, Duration>,
-    /// The uplink that each event reports, by the event's `deduplicationId`.
+    /// Maps each event's `deduplicationId` to the uplink that the event reports.
     readings: BTreeMap<String, Reading>,
     /// Number of active faults.
     faults: u32,
     disturbed: Option<Duration>,
     calm: Duration,
-    /// How often each node has started.
+    /// The number of times each node has booted.
     starts: BTreeMap<String, u64>,
-    /// The names of the hosts that must work at the end of the simulation. At the end, the clients
-    /// among these hosts must have received all messages.
+    /// The names of the hosts that must be operational when the simulation ends. Every MQTT client
+    /// in this list must have received all of its messages by the end of the simulation.
     core: Option<Vec<String>>,
-    /// True if disks have lost an unknown part of their data. The checker stops after such a
-    /// partial loss of data.
+    /// True if a majority of the disks have lost data, and the checker cannot tell how much. MQTT
+    /// checks are disabled after such a data loss, because it is unknown which sessions and
+    /// messages are still stored.
     void: bool,
 }
 
@@ -96,9 +108,9 @@ struct Coming<'a> {
     retain: bool,
     /// The QoS with which the event or message was published.
     published: u8,
-    /// When the event or message was first sent.
+    /// The time at which the event or message was first sent.
     since: Option<Duration>,
-    /// How often the publisher has sent the message.
+    /// The number of times the publisher has sent the message.
     times: u32,
 }
 
@@ -139,11 +151,10 @@ impl Mqtt {
             client.forget_session();
         }
         client.kept = match client.kept {
-            // The node may create a session even if the client receives no answer to its connection
-            // attempt.
+            // The node might create a session even if the client never receives a CONNACK.
             Kept::No if persistent => Kept::Maybe,
-            // A connection attempt with a clean start deletes the old session, but the attempt may
-            // not reach the node.
+            // The old session might or might not survive: Clean Start deletes it, but only if the
+            // CONNECT reaches the node.
             Kept::Yes if clean_start => Kept::Maybe,
             kept @ (Kept::No | Kept::Maybe | Kept::Yes) => kept,
         };
@@ -202,7 +213,7 @@ impl Mqtt {
         None
     }
 
-    /// Checks a published message that a client has received.
+    /// Checks a message that one client has published and a subscriber has now received.
     fn received(&mut self, at: Duration, name: &str, message: &Message) -> Vec<String> {
         let Some(said) = self.flood.said(&message.payload).cloned() else {
             if self.flood.is_lost(&message.payload) {
@@ -235,8 +246,9 @@ impl Mqtt {
         wrong
     }
 
-    /// Checks that a client has received the latest retained message of a topic. A node that has
-    /// not applied the latest log entries is allowed to send an older retained message.
+    /// Checks that a client has received the latest retained message of a topic. A node can lag
+    /// behind the Raft log. A lagging node might not have the latest retained message yet, so the
+    /// checker tolerates an older one.
     fn retained(
         &self,
         (at, name): (Duration, &str),
@@ -247,8 +259,10 @@ impl Mqtt {
             return Some(format!("{name} got {message:?}, which was not to be retained"));
         }
         let client = self.clients.get(name)?;
-        // A retained message with the DUP flag may be the answer to an earlier SUBSCRIBE in the
-        // same session.
+        // The DUP flag marks a redelivery. If the client has subscribed several times, the broker
+        // might be retransmitting a retained message that it sent for an earlier SUBSCRIBE. The
+        // checker therefore accepts a redelivered message that was up to date when the client first
+        // subscribed.
         let moment = |asked: &Asked| if message.dup { asked.first } else { asked.last };
         let asked = client.matching(&said.topic).map(moment).max()?;
         let behind = if self.starts.len() > 1 { FOLLOWS } else { Duration::ZERO };
@@ -258,16 +272,16 @@ impl Mqtt {
         })
     }
 
-    /// Checks that messages of one publisher on one topic arrive in the order in which they were
-    /// published.
+    /// Checks that messages from the same publisher on the same topic arrive in publication order.
     fn in_line(
         &mut self,
         (at, name): (Duration, &str),
         said: &Said,
         message: &Message,
     ) -> Option<String> {
-        // A message may reach another node only after a client has subscribed there. The client
-        // then receives even a retained message as a new message, without the retain flag.
+        // A client might subscribe on one node while an earlier message is still in flight from
+        // another node. The broker forwards the in-flight message like any newly published one,
+        // with RETAIN set to 0 even if the publisher had set it.
         let follows = self.starts.len() > 1;
         let may_lag = follows && self.may_lag(at, Duration::ZERO);
         let late = if follows { FOLLOWS } else { Duration::ZERO };
@@ -287,8 +301,8 @@ impl Mqtt {
             *newest = (said.number, said.first);
             return None;
         }
-        // A client can receive an older message after a newer one if the publisher has repeated the
-        // older message.
+        // A client can receive an older message after a newer one if the publisher has
+        // retransmitted the older message.
         (said.last <= newest.1).then(|| {
             format!("out of order: {name} got {message:?} after a later one of the publisher")
         })
@@ -311,8 +325,9 @@ impl Mqtt {
     /// Performs the checks that apply to every delivery to a client.
     fn came(&mut self, name: &str, coming: &Coming<'_>) -> Vec<String> {
         let client = self.client(name);
-        // The checker forgets all connections when the nodes lose their data. Messages from the old
-        // cluster can still arrive afterwards, and the checker ignores them.
+        // The checker discards its connection records when the nodes' disks are wiped. Messages
+        // from the old cluster can still arrive after the disks are wiped, and the checker ignores
+        // these messages.
         let Some(link) = client.link else { return Vec::new() };
         let mut wrong: Vec<String> =
             [may_see(client, coming), is_wanted(client, coming), dup(client, coming)]
@@ -324,14 +339,15 @@ impl Mqtt {
         wrong.into_iter().map(|why| format!("{what}: {why}")).collect()
     }
 
-    /// Returns whether a node might lack the latest log entries because of a fault.
+    /// Returns whether some node might be behind in the Raft log because of a current or recent
+    /// fault.
     fn may_lag(&self, at: Duration, since: Duration) -> bool {
         let disturbed = self.disturbed.is_some_and(|then| at < then.max(since) + self.calm);
         self.starts.len() > 1 && (self.faults > 0 || disturbed)
     }
 
-    /// Checks a message that has arrived over an old connection of a client that already has a
-    /// newer connection.
+    /// Checks a message that a client received on its old connection after it had already opened a
+    /// new connection.
     fn stale(
         &self,
         (at, name): (Duration, &str),
@@ -357,7 +373,8 @@ impl Mqtt {
         })
     }
 
-    /// Finds a message that a client in `core` should have received, but has not received.
+    /// Finds a message that a client should have received but did not. The `core` argument lists
+    /// the clients to check.
     fn missing(&self, core: &[String]) -> Option<String> {
         let lasting =
             |(name, client): &(&String, &Client)| core.contains(name) && client.is_lasting();
@@ -370,11 +387,12 @@ impl Mqtt {
         })
     }
 
-    /// Finds an acknowledged message that the client should have received, but has not received. A
-    /// client must receive each message that was published after the client's subscription. A
-    /// client must also receive the last retained message of a topic, if this message was
-    /// acknowledged after the subscription. This retained message can arrive with or without the
-    /// retain flag.
+    /// Finds an acknowledged message that should have been delivered to the client but was not. A
+    /// client must receive every message that was published after the client subscribed. The last
+    /// retained message on a topic must also reach clients that subscribed while it was being
+    /// published. This includes every client that subscribed before the broker acknowledged the
+    /// message to the publisher. The client might receive the message live (retain flag clear) or
+    /// as a stored message (retain flag set), and the checker accepts both.
     fn missing_message(&self, name: &str, client: &Client) -> Option<String> {
         self.flood.all().find_map(|(payload, said)| {
             let acknowledged = said.acknowledged.filter(|_| said.qos > 0)?;
@@ -393,8 +411,8 @@ impl Mqtt {
         })
     }
 
-    /// Compares the events that clients have received with the final event log. The events must
-    /// have arrived in the order of the event log, and no event is allowed to be missing.
+    /// Compares the events that clients have received with the final event log. Each client must
+    /// receive all of its events, in the order in which they appear in the event log.
     fn ended(&self, log: &[Event]) -> Vec<String> {
         let places: BTreeMap<&str, usize> =
             log.iter().enumerate().map(|(place, event)| (event.id.as_str(), place)).collect();
@@ -442,7 +460,7 @@ impl Mqtt {
 }
 
 impl Mqtt {
-    /// Stores the facts that later checks need.
+    /// Updates the checker's state from one simulation event.
     #[expect(clippy::wildcard_enum_match_arm, reason = "others concern other promises")]
     fn note(&mut self, at: Duration, fact: &Fact) {
         match fact {
@@ -474,7 +492,8 @@ impl Mqtt {
         }
     }
 
-    /// Returns a description of each MQTT violation that a fact reveals.
+    /// Checks one simulation event against the MQTT delivery rules. Returns an error message for
+    /// each broken rule.
     #[expect(clippy::wildcard_enum_match_arm, reason = "others concern other promises")]
     fn judge(&mut self, at: Duration, fact: &Fact) -> Vec<String> {
         match fact {

@@ -1,9 +1,10 @@
 //! S1, keystream: the server never encrypts two different downlinks with the same keystream. If two
-//! downlinks had the same keystream, an attacker could find out the plaintext of both.
+//! downlinks shared a keystream, an attacker could recover both plaintexts.
 //!
-//! The checker reads every downlink that a node sends to a gateway. All downlinks with the same AES
-//! key, DevAddr, 32-bit frame counter and field must contain the same ciphertext. A node is allowed
-//! to repeat the same bytes in RX2 or through another gateway.
+//! The checker reads every downlink that a node sends to a gateway. If two downlinks use the same
+//! AES key, DevAddr and 32-bit frame counter, each encrypted field (such as FRMPayload) must be
+//! identical in both. A node is allowed to resend an identical downlink in RX2 or through another
+//! gateway.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.3; NIST SP 800-38A §6.5.
 

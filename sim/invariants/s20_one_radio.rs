@@ -1,16 +1,16 @@
-//! S20, one radio: a gateway never accepts two different downlinks that it would have to send at
-//! the same time. A gateway can send only one of two overlapping downlinks, although its TX_ACKs
-//! report success for both.
+//! S20, one radio: a gateway has a single transmitter, so it must never accept two different
+//! downlinks that overlap in time. If two downlinks overlap, the gateway can transmit only one,
+//! even if its TX_ACKs report success for both.
 //!
-//! The checker examines all downlinks that one gateway has accepted from the same node. Two
-//! overlapping downlinks are allowed in the following cases:
+//! Whenever a gateway accepts a downlink, the checker looks for an overlap with the downlinks that
+//! the gateway has accepted earlier. Two overlapping downlinks are allowed in the following cases:
 //!
-//! * Both downlinks are copies of the same frame. A node sends a copy for RX2 if the TX_ACK for RX1
-//!   was lost.
-//! * The gateway's counter has jumped, or a node has restarted, between the two downlinks.
-//! * The downlinks come from two different nodes, because a node does not know the downlinks of
-//!   other nodes. For the checker, a downlink comes from the node that has sent the PULL_RESP, even
-//!   if another node has planned the downlink.
+//! * Both downlinks are copies of the same frame. A node resends a downlink for RX2 if the TX_ACK
+//!   for RX1 was lost.
+//! * Between the two downlinks, the gateway's microsecond counter jumped or a node restarted.
+//! * The two downlinks come from different nodes. Nodes do not know about each other's downlinks,
+//!   so they cannot prevent such an overlap. The checker attributes a downlink to the node that
+//!   sent the PULL_RESP, even if a different node scheduled the downlink.
 //!
 //! Source: PROTOCOL.TXT §6 (packet_forwarder 4.0.1).
 
@@ -25,7 +25,8 @@ use crate::oracle::{Fact, Order, Seen, Transmission};
 /// Maximum number of downlinks that the checker remembers for one gateway.
 const TAKEN_MAX: usize = 64;
 
-/// Identifies the frame in a downlink. Two copies of a frame have the same value.
+/// Identifies the LoRaWAN frame that a downlink carries. Two transmissions of the same frame get
+/// the same identifier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Frame {
     Data(DevEui, DevAddr, u32),
@@ -44,10 +45,13 @@ struct Sending {
 pub struct OneRadio {
     handed: BTreeMap<Order, Sending>,
     taken: BTreeMap<GatewayEui, VecDeque<Sending>>,
-    /// The total number of node starts in the simulation. One node may plan a downlink, and another
-    /// node may send it. The checker therefore counts the starts of all nodes together.
+    /// The total number of times that nodes have booted during the simulation. A node that restarts
+    /// forgets its pending downlinks, so it might schedule a new downlink for the same time slot.
+    /// The checker therefore allows two downlinks to overlap if a node restarted between the times
+    /// at which they were scheduled. It does not matter which node restarted, because one node can
+    /// schedule a downlink and have another node send it.
     boots: u64,
-    /// True if the simulation can contain two gateways with the same EUI, or damaged datagrams.
+    /// True if the simulation might contain corrupted datagrams or two gateways with the same EUI.
     doubtful: bool,
 }
 
@@ -57,9 +61,11 @@ impl OneRadio {
         self.handed.insert(how.order(), sending);
     }
 
-    /// Forgets a downlink whose PULL_RESP has reached the gateway twice. The gateway accepts the
-    /// first PULL_RESP and refuses the second one. The node can receive the TX_ACK for the second
-    /// PULL_RESP first.
+    /// Forgets an accepted downlink, so that later downlinks are allowed to overlap with it. This
+    /// is necessary when the network has delivered the downlink's PULL_RESP twice. The gateway
+    /// accepts the first PULL_RESP and rejects the duplicate. The TX_ACK that rejects the duplicate
+    /// might reach the node first. The node then wrongly assumes that the downlink's time slot is
+    /// free.
     fn told_twice(&mut self, order: &Order) {
         if let Some(taken) = self.taken.get_mut(&order.1) {
             taken.retain(|sending| sending.how.order() != *order);
@@ -152,8 +158,8 @@ mod tests {
         judge(&mut OneRadio::default(), history).len()
     }
 
-    /// Returns the facts of two downlinks that a gateway accepts. The second downlink begins
-    /// `apart` microseconds after the first one.
+    /// Builds a test history in which a gateway accepts two downlinks. The second downlink starts
+    /// `apart` microseconds after the first.
     fn two(apart: u32, f_cnt: u32, between: Option<Fact>) -> Vec<Fact> {
         let begin = u32::MAX - 300_000;
         let first = [handed(1, begin, 5), decided(1, TxStatus::Ok)];

@@ -1,14 +1,15 @@
-//! S20, channel plan: nodes send only downlinks that the rules of the region allow, and only in RX1
-//! or RX2 of an uplink.
+//! S20, channel plan: every downlink complies with the regional parameters, and is scheduled for
+//! the RX1 or RX2 window of an uplink.
 //!
-//! The checker compares the frequency, data rate, power and time of each downlink with the region's
-//! parameters and with the uplinks. The checker reads the uplinks from the PUSH_DATA datagrams,
-//! because a node knows nothing else about an uplink. The checker stops after a fault that flips
-//! bits or forges uplinks, because PUSH_DATA datagrams can then contain anything.
+//! The checker verifies each downlink's frequency, data rate, power and timing against the regional
+//! parameters and the received uplinks. The checker takes the uplink parameters from the PUSH_DATA
+//! datagrams, so that it works from the same information as the nodes. After an injected fault
+//! flips bits or forges uplinks, PUSH_DATA datagrams might contain arbitrary values. The checker
+//! therefore stops verifying downlinks after such a fault.
 //!
-//! The checker measures the duty cycle of each gateway and sub-band, and reports the busiest hour
-//! at the end of the simulation. The server does not limit the duty cycle yet, so a high duty cycle
-//! is no violation.
+//! The checker measures each gateway's duty cycle in each sub-band, and reports the busiest hour at
+//! the end of the simulation. The server does not enforce duty cycle limits yet, so exceeding them
+//! is not a violation.
 //!
 //! Source: RP002-1.0.4.
 
@@ -24,16 +25,18 @@ use scenario::FaultKind;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Order, Seen, Transmission};
 
-/// Time for which the checker remembers an uplink: the maximum time until a node answers the
-/// uplink, and a margin. A node that was paused for a minute also answers old uplinks from its
-/// socket's queue, because it does not know their age. The gateway refuses such late downlinks.
+/// How long the checker remembers an uplink. This period is somewhat longer than a node can ever
+/// take to respond to an uplink. A node that resumes after a one-minute pause responds to the stale
+/// uplinks in its socket buffer, because it cannot tell how old they are. The gateway rejects
+/// downlinks that arrive too late.
 const UPLINK_KEPT: Duration = Duration::from_secs(120);
 /// The period over which the duty cycle is measured.
 const HOUR: Duration = Duration::from_secs(3_600);
-/// An uplink: the time of its PUSH_DATA, its frequency in hertz, and its modulation.
+/// An uplink, described by the time of its PUSH_DATA datagram, its frequency in hertz and its
+/// modulation.
 type Uplink = (Duration, u32, Modulation);
 
-/// The transmission time of one gateway in one sub-band.
+/// The airtime that one gateway has used in one sub-band.
 #[derive(Clone, Debug, Default)]
 struct Airtime {
     frames: VecDeque<(Duration, Duration)>,
@@ -51,8 +54,8 @@ pub struct OutsidePlan {
     uplinks: BTreeMap<(GatewayEui, u32), Vec<Uplink>>,
     order: VecDeque<(Duration, GatewayEui, u32)>,
     handed: BTreeMap<Order, Transmission>,
-    /// The transmission time of each gateway and sub-band. A sub-band is identified by its lower
-    /// limit in hertz.
+    /// The airtime used so far, keyed by gateway and sub-band. A sub-band is identified by its
+    /// lowest frequency, in hertz.
     airtimes: BTreeMap<(GatewayEui, u32), Airtime>,
     transmissions: u64,
 }
@@ -87,7 +90,8 @@ impl OutsidePlan {
         wrong.into_iter().collect()
     }
 
-    /// Explains why a downlink fits into no receive window; `None` if the downlink fits into one.
+    /// Returns an error message if a downlink does not match any receive window, or `None` if the
+    /// downlink matches RX1 or RX2.
     fn no_window(&self, region: &Region, how: &Transmission, delay1: Duration) -> Option<String> {
         let Some(tmst) = how.tmst else {
             return Some(format!("class A has no downlink at once: {how:?}"));
@@ -136,13 +140,14 @@ impl OutsidePlan {
     }
 }
 
-/// Returns how long a gateway is allowed to send per hour, for a duty cycle in thousandths.
+/// Returns how long a gateway is allowed to transmit per hour, given a duty cycle limit in
+/// thousandths.
 fn allowed(permille: u16) -> Duration {
     HOUR * u32::from(permille) / 1_000
 }
 
-/// Describes the rule of the region that a downlink violates; `None` if the downlink violates no
-/// rule. The function checks data rate, frequency and power, but not the receive window.
+/// Describes how a downlink violates the regional parameters, or returns `None` if the downlink
+/// complies. The function checks data rate, frequency and power, but not the receive window.
 fn outside(region: &Region, how: &Transmission) -> Option<String> {
     if region.dr_of(how.modulation, Direction::Down).is_none() {
         return Some(format!("no downlink data rate of {}: {how:?}", region.name));
@@ -171,8 +176,8 @@ impl Invariant for OutsidePlan {
                 self.doubtful = setting.doubtful;
                 Vec::new()
             }
-            // After forged or damaged uplinks, nodes can send downlinks that violate the channel
-            // plan.
+            // In response to forged or corrupted uplinks, nodes might send downlinks that violate
+            // the channel plan.
             Fact::Fault {
                 kind:
                     FaultKind::Noise
@@ -302,8 +307,8 @@ mod tests {
 
     #[test]
     fn a_busy_hour_is_told_and_held_against_the_limit_if_asked() {
-        // The sub-band allows a gateway to send for 36 s per hour (1 %). In this test, the gateway
-        // sends for 40 s.
+        // The sub-band's 1 % duty cycle allows a gateway to transmit for 36 s per hour. In this
+        // test, the gateway transmits for 40 s.
         let long = Transmission { airtime: Duration::from_secs(1), ..rx1() };
         let frames = || {
             let busy = (0..40).flat_map(|n| {

@@ -1,11 +1,12 @@
 //! S21, bounded: a node leaks neither memory nor tasks.
 //!
-//! The simulator measures the memory of its own process, and counts the tasks of each node:
+//! The simulator measures the memory usage of its own process, and counts each node's async tasks:
 //!
-//! * The process of the simulator needs no more memory than the scenario allows with
+//! * The simulator process stays within the memory limit that the scenario sets in
 //!   `bounds.memory_mib`. All simulated nodes run in the simulator's process.
-//! * An idle node has no more tasks at the end of the simulation than after the setup. A few
-//!   additional tasks are allowed, because an idle node is sometimes busy for a moment.
+//! * At the end of the run, an idle node must not have more tasks than it had after the setup
+//!   phase. A few extra tasks are tolerated, because even an idle node occasionally does some brief
+//!   work.
 //! * A node remembers only a limited number of unregistered gateways.
 //!
 //! Source: CWE-770.
@@ -17,47 +18,50 @@ use gateway::semtech::UNREGISTERED_MAX;
 
 use super::Violation;
 
-/// Number of additional tasks that an idle node is allowed to have, for example for a commit, a
-/// pending proposal or a closing connection.
+/// An idle node's async task count is allowed to grow by this much over the course of a simulation.
+/// Even an idle node can have a few short-lived tasks, for example for a commit, a pending proposal
+/// or a closing connection.
 const SLACK: usize = 8;
 
-/// Number of tasks with which a node serves one MQTT client: connection, reader, writer.
+/// A node runs three tasks for each MQTT client: a connection task, a reader and a writer.
 const EACH_CLIENT: usize = 3;
 
 /// Checks that nodes leak neither memory nor tasks (invariant S21).
 #[derive(Clone, Debug, Default)]
 pub struct Bounded {
-    /// Number of clients that may have moved to another node since the setup of the simulation.
+    /// The number of MQTT clients that are free to reconnect to a different node during the
+    /// simulation.
     roaming: usize,
     memory_max_mib: u64,
     memory_mib: u64,
-    /// Number of tasks of each node after the setup of the simulation, when clients were connected
-    /// but idle.
+    /// Each node's initial task count. The tasks are counted right after the simulation's setup
+    /// phase. At that point, the clients are connected but idle.
     begun: BTreeMap<String, usize>,
     rested: BTreeMap<String, usize>,
 }
 
 impl Bounded {
-    /// * `memory_max_mib`: memory in MiB that the process is allowed to use (`bounds.memory_mib` of
-    ///   the scenario).
-    /// * `roaming`: number of clients that may have moved to another node since the setup of the
-    ///   simulation.
+    /// * `memory_max_mib`: the memory limit for the process, in MiB, taken from the scenario's
+    ///   `bounds.memory_mib`.
+    /// * `roaming`: the number of MQTT clients that are free to reconnect to a different node
+    ///   during the simulation.
     pub fn new(memory_max_mib: u64, roaming: usize) -> Self {
         Self { memory_max_mib, roaming, ..Self::default() }
     }
 
-    /// Records how many tasks a node has after the setup of the simulation.
+    /// Records a node's task count at the end of the simulation's setup phase.
     pub fn set_up(&mut self, node: &str, tasks: usize) {
         self.begun.insert(node.to_owned(), tasks);
     }
 
-    /// Checks how many tasks an idle node has at the end of the simulation. The same clients must
-    /// be connected as after the setup.
+    /// Checks a node for leaked async tasks. The simulator calls this method at the end of the run,
+    /// when the node is idle. This check assumes that the same clients are connected as at the end
+    /// of the setup phase.
     pub fn at_rest(&mut self, at: Duration, node: &str, tasks: usize) -> Vec<Violation> {
         self.rested.insert(node.to_owned(), tasks);
-        // A Raft leader has additional tasks for each follower, and the leader may have changed
-        // since the setup. Each node is therefore allowed to have as many tasks as the busiest node
-        // had after the setup.
+        // The baseline is the highest task count that any node had after the setup phase. If each
+        // node were compared with its own initial task count, a node that later became the Raft
+        // leader would seem to leak tasks. A leader runs extra tasks for each follower.
         let begun = self.begun.values().copied().max().unwrap_or(0);
         let text =
             format!("{node} rests with {tasks} tasks, and the most to begin with was {begun}");
@@ -65,8 +69,9 @@ impl Bounded {
         leaked.then_some(Violation { invariant: "S21", at, text }).into_iter().collect()
     }
 
-    /// Checks how many unregistered gateways a node remembers. The limit applies to each gateway
-    /// port of a node, and a simulated node has only one gateway port.
+    /// Checks how many unregistered gateways a node remembers. The limit on unregistered gateways
+    /// applies separately to each port on which a node listens for gateways. A simulated node
+    /// listens for gateways on only one port.
     pub fn strangers(&self, at: Duration, node: &str, gateways: usize) -> Option<Violation> {
         let text = format!(
             "{node} remembers {gateways} unknown gateways, and should forget all but \
@@ -76,7 +81,7 @@ impl Bounded {
         leaked.then_some(Violation { invariant: "S21", at, text })
     }
 
-    /// Checks the peak memory of the simulator's process, in MiB.
+    /// Checks the peak memory usage of the simulator process, given in MiB.
     pub fn memory(&mut self, at: Duration, peak_mib: u64) -> Vec<Violation> {
         let first = self.memory_mib <= self.memory_max_mib;
         self.memory_mib = self.memory_mib.max(peak_mib);
@@ -85,8 +90,8 @@ impl Bounded {
         beyond.then_some(Violation { invariant: "S21", at, text }).into_iter().collect()
     }
 
-    /// Returns a summary with the number of tasks that each node had after the setup and at the
-    /// end. The summary leaves out the memory usage, because it differs between two simulations
+    /// Returns a summary of each node's task count after the setup phase and at the end of the
+    /// simulation. The summary omits memory usage, because memory usage varies even between runs
     /// with the same seed.
     pub fn closing(&self) -> String {
         let tasks = self.begun.iter().map(|(node, begun)| {

@@ -1,23 +1,25 @@
-//! S2, downlink numbers: every new downlink has a frame counter that was never used before and that
-//! the device can accept.
+//! S2, downlink frame counters: every new downlink has a frame counter that has never been used
+//! before and is acceptable to the device.
 //!
-//! The node that assigns frame counters to a device's downlinks is called the device's home. The
-//! replicated log grants ranges of frame counters to this node. The epoch of a device is a number
-//! that rises whenever another node becomes the home. The checker compares the granted ranges with
-//! the downlinks that nodes send:
+//! The node that assigns frame counters to a device's downlinks is called the device's home node.
+//! The cluster reserves ranges of the device's downlink frame counters for that node to use. Each
+//! new range of frame counters gets a higher sequence number than the device's previous range. The
+//! checker compares the reserved frame counter ranges with the downlinks that nodes send:
 //!
-//! * A node uses a downlink frame counter only after the log has granted it to this node. The log
-//!   never grants the same frame counter to two nodes, or in two epochs.
-//! * Within one epoch, a node uses its frame counters for a device in ascending order.
-//! * All downlinks with the same frame counter have exactly the same bytes. A node is allowed to
-//!   repeat an earlier downlink in RX2, through another gateway, or as the answer to a repeated
-//!   uplink.
-//! * The frame counter of a downlink is less than 16,384 above the last one that the device has
-//!   accepted.
+//! * A node uses a downlink frame counter only after the cluster has reserved that counter for the
+//!   node. No frame counter belongs to two different reservations, even if both are for the same
+//!   node.
+//! * A node uses the frame counters of each reserved range in ascending order.
+//! * If two downlinks in a session have the same frame counter, they must be byte-for-byte
+//!   identical. A node is allowed to resend an identical downlink in RX2, through another gateway,
+//!   or in response to a retransmitted uplink.
+//! * The gap between a downlink's frame counter and the device's last accepted counter must be less
+//!   than 16,384.
 //!
-//! A cut link between two nodes can delay a downlink until its receive window is over. The checker
-//! ignores the order of late downlinks, because no device receives them. The checker stops when a
-//! majority of the disks has lost data.
+//! A network partition between two nodes can delay a downlink until its receive window has closed.
+//! The checker does not verify the order of downlinks that miss their receive window, because no
+//! device receives such downlinks. This invariant is no longer checked after a majority of the
+//! nodes have lost data from their disks.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
@@ -32,8 +34,8 @@ use super::numbers::{Counter, Home, Ranges, home_of};
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Ciphertext, Fact, Field, Judgement, Seen};
 
-/// A device below LoRaWAN 1.0.4 refuses a downlink if its frame counter exceeds the last accepted
-/// one by this number or more.
+/// A device older than LoRaWAN 1.0.4 rejects a downlink whose frame counter is at least this far
+/// ahead of the last accepted counter.
 const GAP_MAX: u32 = 16_384;
 
 #[derive(Debug, Default)]
@@ -41,14 +43,16 @@ struct Numbers {
     granted: Ranges,
     /// The downlink that was sent with each frame counter.
     left: BTreeMap<u32, Bytes>,
-    /// The highest frame counter that each node has used in each epoch.
+    /// The highest frame counter used so far in each reserved range. The map key has two parts: the
+    /// Raft id of the node that owns the frame counters, and the sequence number of their
+    /// reservation.
     highest: BTreeMap<Home, u32>,
     /// The highest frame counter that the device has accepted.
     taken: Option<u32>,
 }
 
-/// Checks that every new downlink has an unused frame counter that the device can accept (invariant
-/// S2).
+/// Checks that every new downlink has a frame counter that is unused and acceptable to the device
+/// (invariant S2).
 #[derive(Debug, Default)]
 pub struct GrantedOnce {
     counters: BTreeMap<Counter, Numbers>,

@@ -1,21 +1,24 @@
-//! S3, downlink order: a device never rejects a downlink because its frame counter is out of order.
+//! S3, downlink order: a device never has to reject a downlink because the frame counter is out of
+//! order.
 //!
 //! The simulated devices report each downlink that they reject. A device is allowed to reject a
 //! downlink in the following cases:
 //!
-//! * The device has already accepted a copy of the downlink, through another gateway or in another
-//!   receive window.
-//! * The gateway sent the downlink at a wrong time, because its microsecond counter had jumped
-//!   after the node's request.
-//! * The downlink arrives long after all receive windows of its uplink. A downlink can be late
-//!   because of a flipped bit in a gateway's EUI. The node then sends the downlink to a wrong
-//!   gateway, whose counter has another value.
-//! * The downlink does not come from a node of the cluster.
-//! * The cluster was founded again on empty disks, and the device still has the frame counters of
-//!   the old cluster.
-//! * The downlink comes from a former home of the device. The home is the node that assigns frame
-//!   counters to the device's downlinks. A node that is cut off does not know that the log has
-//!   granted higher frame counters to another node.
+//! * The downlink is a duplicate. The device has already accepted the same frame from another
+//!   gateway or in another receive window.
+//! * The gateway's microsecond counter jumped after the downlink was scheduled, so the downlink
+//!   went out at the wrong time.
+//! * The downlink arrives long after the receive windows that it was meant for. For example, a bit
+//!   flip in a gateway EUI can make a node send a downlink to the wrong gateway. Each gateway has
+//!   its own microsecond counter, so a downlink that is sent to the wrong gateway goes out at the
+//!   wrong time.
+//! * The downlink was not sent by any node in the cluster.
+//! * The disks were wiped and a new cluster was created, but the device is still using the frame
+//!   counters from the old cluster.
+//! * The downlink comes from a node that is no longer responsible for the device. The node
+//!   responsible for a device assigns the frame counters of the device's downlinks. A node that is
+//!   isolated by a network partition cannot learn that the cluster has reserved higher frame
+//!   counters for another node.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
@@ -29,47 +32,51 @@ use super::numbers::{Counter, Ranges, home_of};
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Field, Judgement, Seen};
 
-/// Maximum time for which a gateway holds a downlink: the longest delay of a receive window, and a
-/// margin.
+/// The longest time that a downlink can wait in a gateway's queue. The value is the longest receive
+/// window delay, plus a margin.
 const ASTRAY_MAX: Duration = Duration::from_secs(20);
-/// Maximum time from a node's request to send a downlink until the last receive window is over. The
-/// latest receive window is RX2 after a join-request, which opens after 6 s. Sending a downlink
-/// takes another one or two seconds.
+/// After a node asks a gateway to send a downlink, the device's receive windows close within this
+/// time. The longest receive delay is 6 s, for the RX2 window after a join-request. Transmitting
+/// the downlink takes another one or two seconds.
 const WINDOWS_OVER: Duration = Duration::from_secs(8);
 
 #[derive(Debug, Default)]
 struct Frame {
     gateways: BTreeSet<GatewayEui>,
-    /// When a node last asked a gateway to send this downlink.
+    /// The time at which a node last asked a gateway to send this downlink.
     told: Duration,
     taken: bool,
-    /// The session and the frame counter of the downlink; `None` before the first request.
+    /// The downlink's session and frame counter. `None` until a node first asks a gateway to
+    /// transmit the downlink.
     number: Option<(Counter, u32)>,
 }
 
-/// The frame counters that the log has granted for one session.
+/// The downlink frame counters that the cluster has reserved for one session.
 #[derive(Debug, Default)]
 struct Granted {
     ranges: Ranges,
-    /// The newest epoch in which a node became the home of the device.
+    /// The sequence number of the newest reservation that the checker has seen for this session.
+    /// Each new reservation of frame counters gets a higher sequence number (`home_epoch`) than the
+    /// previous reservation.
     newest: u32,
 }
 
-/// Checks that devices never reject a downlink because of the order of frame counters (invariant
+/// Checks that devices never reject a downlink for having an out-of-order frame counter (invariant
 /// S3).
 #[derive(Debug, Default)]
 pub struct DownlinkOrder {
     frames: BTreeMap<(DevEui, Bytes), Frame>,
     jumped: BTreeMap<GatewayEui, Duration>,
-    /// Devices that have accepted no downlink since the cluster was founded again on empty disks.
+    /// When the simulation wipes the disks and creates a new cluster, all known devices are added
+    /// to this set. A device stays in this set until it accepts another downlink.
     strangers: BTreeSet<DevEui>,
     devices: BTreeSet<DevEui>,
     granted: BTreeMap<Counter, Granted>,
 }
 
 impl DownlinkOrder {
-    /// Returns whether the log has granted newer frame counters to another home since it granted
-    /// the frame counter of this downlink.
+    /// Returns whether the downlink's frame counter is from an outdated range, meaning that the
+    /// cluster has since reserved a newer range.
     fn is_of_former_home(&self, frame: &Frame) -> bool {
         let Some((of, number)) = frame.number else { return false };
         let Some(granted) = self.granted.get(&of) else { return false };
@@ -106,8 +113,9 @@ impl Invariant for DownlinkOrder {
         match &seen.fact {
             Fact::Granted { device, dev_addr, grant, .. } => {
                 let granted = self.granted.entry((*device, *dev_addr)).or_default();
-                // Ignore the result, because the checker of invariant S2 reports overlapping
-                // grants.
+                // `add` fails only if two reserved frame counter ranges overlap. Ignore the error
+                // here, because the `GrantedOnce` checker (invariant S2) already reports frame
+                // counters that are reserved twice.
                 let _ = granted.ranges.add(grant);
                 granted.newest = granted.newest.max(home_of(grant).1);
             }

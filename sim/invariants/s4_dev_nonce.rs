@@ -1,19 +1,20 @@
 //! S4, DevNonce: a join-request creates at most one session, even if nodes receive it several
-//! times. If a replayed join-request created a second session, the device could no longer use the
-//! network.
+//! times. If a replayed join-request created a second session, the server could switch to session
+//! keys that the device does not have.
 //!
-//! The checker observes the join-requests of devices, and the sessions and join-accepts that nodes
-//! create:
+//! The checker observes every join-request, join-accept and new session. It verifies the following
+//! rules:
 //!
 //! * Each combination of JoinEUI, DevEUI and DevNonce has at most one session. All join-accepts for
-//!   the same join-request have the same bytes.
-//! * Nodes activate a device only if the device has sent the join-request.
-//! * From LoRaWAN 1.0.4 on, each new session of a device has a higher DevNonce than the previous
-//!   session in the event log. The DevNonces of a device are allowed to fall after an operator has
-//!   deleted the used DevNonces, the keys or the device.
+//!   the same join-request are byte-for-byte identical.
+//! * Nodes create a session only for a join-request that the device really sent.
+//! * In LoRaWAN 1.0.4 and later, each new session has a higher DevNonce than the device's previous
+//!   session. The checker orders a device's sessions by the position of their join events in the
+//!   event log. A device's DevNonce is allowed to decrease after an operator has deleted the
+//!   device, its keys or its DevNonce history.
 //!
-//! If the cluster is founded again on empty disks, the checker forgets all earlier sessions. The
-//! new cluster cannot know the DevNonces of the old cluster.
+//! If the disks are wiped and a new cluster is created, the checker discards its record of earlier
+//! sessions. A new cluster cannot know which DevNonces were used with the old cluster.
 //!
 //! Source: LoRaWAN 1.0.3 §6.2.4, 1.0.4 §6.2.5.
 
@@ -33,16 +34,18 @@ type Request = (JoinEui, DevEui, DevNonce);
 #[derive(Debug, Default)]
 pub struct DevNonceOnce {
     asked: BTreeSet<Request>,
-    /// The session that each join-request has created, identified by its row in the event log and
-    /// its DevAddr.
+    /// Maps each join-request to the session that it created. A session is identified by the
+    /// position of its join event in the event log, and by its DevAddr.
     sessions: BTreeMap<Request, (u64, DevAddr)>,
     accepts: BTreeMap<Request, Bytes>,
-    /// True if the DevNonces of each device must rise, as in LoRaWAN 1.0.4.
+    /// True if each device's DevNonce must increase with every join-request, as LoRaWAN 1.0.4
+    /// requires.
     rising: bool,
-    /// The DevNonces of each device's sessions, by the number of the row in the event log. The
-    /// checker fills this map only if DevNonces must rise.
+    /// The DevNonces that each device has joined with. The inner map's key is the join event's
+    /// position in the event log. The checker fills this map only if DevNonces are required to
+    /// increase.
     order: BTreeMap<(JoinEui, DevEui), BTreeMap<u64, DevNonce>>,
-    /// Devices whose used DevNonces an operator has deleted.
+    /// The devices whose DevNonce history has been deleted by an operator.
     forgotten: BTreeSet<DevEui>,
 }
 
@@ -50,8 +53,9 @@ impl DevNonceOnce {
     fn activated(&mut self, request: Request, session: (u64, DevAddr)) -> Option<String> {
         let first = *self.sessions.entry(request).or_insert(session);
         if first != session {
-            // The checker can see the same row of the event log several times. A second session
-            // differs from the first one in its row number or its DevAddr.
+            // The same join event might be reported to the checker several times. All reports of
+            // one join event must agree on the event's log position and on the DevAddr. Otherwise,
+            // one join-request has created two sessions.
             return Some(format!("a second session {session:?} for {request:?}, after {first:?}"));
         }
         if !self.asked.contains(&request) {

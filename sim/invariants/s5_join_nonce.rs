@@ -2,11 +2,12 @@
 //! join-accepts for this device. If the server used a JoinNonce twice, two sessions could get the
 //! same keys.
 //!
-//! The checker reads all join-accepts that nodes send to gateways, also after restarts and
-//! snapshots. A node is allowed to repeat an earlier join-accept with the same bytes. A cut link
-//! between two nodes can delay a join-accept until its receive window is over. The checker ignores
-//! a late join-accept, because no device receives it. The JoinNonces are allowed to restart if the
-//! cluster is founded again on empty disks.
+//! The checker examines every join-accept that a node sends to a gateway. The invariant must hold
+//! across node restarts and snapshots. A node is allowed to repeat an earlier join-accept with the
+//! same bytes. A network partition between two nodes can delay a join-accept until its receive
+//! window has closed. A join-accept that misses its receive window never reaches the device. The
+//! checker therefore allows a late join-accept to have an out-of-order JoinNonce. If the disks are
+//! wiped and a new cluster is created, that cluster is allowed to reuse earlier JoinNonce values.
 //!
 //! Source: LoRaWAN 1.0.4 §6.2.6.
 
@@ -25,7 +26,7 @@ struct Accepts {
     seen: BTreeSet<Bytes>,
 }
 
-/// Checks that the JoinNonces of each device rise (invariant S5).
+/// Checks that each device's JoinNonce increases with every new join-accept (invariant S5).
 #[derive(Debug, Default)]
 pub struct JoinNonceRises {
     devices: BTreeMap<DevEui, Accepts>,

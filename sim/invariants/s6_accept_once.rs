@@ -1,8 +1,8 @@
 //! S6, accept once: the server creates at most one event for each uplink, and no event without an
 //! uplink.
 //!
-//! The checker compares the uplinks of the devices with the server's event log, and with the events
-//! that clients receive:
+//! The checker compares the uplinks that devices send with the server's event log, and with the
+//! events that clients receive:
 //!
 //! * Each event contains the payload of an uplink that a device has sent.
 //! * All events with the same `deduplicationId` report the same uplink.
@@ -10,11 +10,12 @@
 //!   log never changes.
 //! * The server accepts each uplink only once, even if the device has several sessions. Simulated
 //!   devices never send the same payload twice, so the checker recognises an uplink by its payload.
-//!   For devices with `skipFCntCheck`, the server is allowed to accept an uplink twice. The server
-//!   can mistake a late uplink of such a device for a reset of the frame counter.
+//!   For devices with `skipFCntCheck`, the server is allowed to accept an uplink twice. With
+//!   `skipFCntCheck`, a delayed uplink can make the server think that the device has reset its
+//!   frame counter.
 //!
-//! If the cluster is founded again on empty disks, the checker forgets which uplinks were accepted
-//! before.
+//! If the disks are wiped and a new cluster is created, the checker forgets the uplinks that the
+//! old cluster accepted.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.5.
 
@@ -29,14 +30,15 @@ use crate::oracle::{Event, Fact, Reading, Seen};
 #[derive(Debug, Default)]
 pub struct AcceptOnce {
     sent: BTreeSet<Reading>,
-    /// True if devices are allowed to restart their frame counters without a join.
+    /// True if devices are allowed to reset their frame counters without joining again.
     resets: bool,
-    /// The row in the event log that reports each accepted uplink, by device, DevAddr, session
-    /// epoch and frame counter.
+    /// Maps each accepted uplink to the index of its row in the event log. The key consists of the
+    /// DevEUI, DevAddr, session number and frame counter.
     accepted: BTreeMap<(DevEui, DevAddr, u64, u32), u64>,
-    /// For each accepted uplink: the number of the first row in the event log that reports it.
+    /// Maps each accepted uplink to the index of its first row in the event log.
     readings: BTreeMap<Reading, u64>,
-    /// The content of each row in the event log: the number of the device's session, and the event.
+    /// The event at each index of the event log. The map also stores which device session each
+    /// event belongs to (`session_epoch`).
     positions: BTreeMap<u64, (u64, Event)>,
     contents: BTreeMap<String, Reading>,
 }

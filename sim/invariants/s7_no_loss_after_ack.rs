@@ -1,19 +1,26 @@
-//! S7, no loss after an acknowledgement: the server never loses an uplink that it has acknowledged
-//! to the device or delivered to a client.
+//! S7, no loss after an acknowledgement: the server never loses an acknowledged or delivered
+//! uplink.
 //!
-//! The checker records each downlink with an ACK bit that a node sends, and each event that a
-//! client receives. At the end of the simulation, the event log must contain all acknowledged and
-//! delivered uplinks. After an acknowledgement or delivery, the server is allowed to lose the
-//! uplink in two cases: a majority of the disks loses data, or an operator deletes the device.
+//! An uplink is acknowledged when a node responds with a downlink that has the ACK bit set. An
+//! uplink is delivered when an MQTT client receives the uplink event. If an uplink was acknowledged
+//! to the device or delivered to a client, it must be in the event log when the simulation ends.
+//! The guarantee does not apply if a majority of the disks later lose data, or if an operator
+//! deletes the device.
 //!
-//! A node that is cut off can acknowledge an uplink before the replicated log has decided about it.
-//! At that moment, the uplink must already be on a disk. The server is allowed to lose the uplink
-//! if all disks that had it at that moment lose data before the log accepts it. An uplink can still
-//! wait on the disk of a node that need not work at the end of the simulation.
+//! During a network partition, a node can acknowledge an uplink before the cluster has committed
+//! it. Before a node acknowledges an uncommitted uplink, the uplink must be buffered on at least
+//! one disk. At the time of the acknowledgement, the checker records which disks hold the uplink.
+//! An uncommitted uplink is allowed to be lost if every disk that held it then loses its data. At
+//! the end of a run, a minority of the nodes is allowed to remain faulty. A node that never
+//! recovers might be unable to forward the uplinks that it has buffered. The checker therefore
+//! allows such uplinks to be missing from the event log.
 //!
-//! A node that is told to stop finishes its work before it ends. The event log must therefore also
-//! contain the uplinks that a stopped node has acknowledged to gateways. The checker ignores these
-//! uplinks if no majority of the nodes was running, or if a fault other than `stop` has begun.
+//! During a graceful shutdown, a node finishes its pending work before it exits. If a node shuts
+//! down gracefully, the event log must contain every uplink that the node has acknowledged to a
+//! gateway since it booted. This rule applies only if a majority of the nodes is running at the
+//! time of the shutdown. The only injected fault that the rule tolerates is `stop`, which is itself
+//! a graceful shutdown. After a fault of another kind, such as a crash, a node is allowed to lose
+//! uplinks even when it shuts down gracefully.
 //!
 //! Source: LoRaWAN 1.0.3 §4.3.1.2.
 
@@ -28,34 +35,42 @@ use super::kept::KeptUplinks;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, FrameStep, Reading, Seen};
 
-/// An acknowledgement or a delivery, after which the server must not lose the uplink.
+/// Records when and how an uplink was acknowledged or delivered. From that moment on, the server
+/// must not lose the uplink.
 #[derive(Clone, Debug)]
 struct Promise {
     at: Duration,
     how: &'static str,
-    /// The nodes whose disks had the uplink at that time; `None` if the replicated log had accepted
-    /// it.
+    /// The nodes that had the uplink on disk when it was first acknowledged or delivered. `None` if
+    /// the cluster had already committed the uplink.
     disks: Option<BTreeSet<String>>,
 }
 
 /// Checks that the server never loses an acknowledged or delivered uplink (invariant S7).
 #[derive(Debug, Default)]
 pub struct NoLossAfterAck {
-    /// The uplinks that the server must not lose, each with its first acknowledgement or delivery.
+    /// The uplinks that the server must not lose. Each uplink is stored with the time of its first
+    /// acknowledgement or delivery.
     promised: BTreeMap<Reading, Promise>,
     kept: KeptUplinks,
-    /// When each disk last lost data. Unlike `disks`, this map also contains the disks of a
-    /// minority.
+    /// The time of the most recent data loss on each node's disk. This map records every data loss,
+    /// even if only one disk is affected. In contrast, the `disks` map ignores data loss until a
+    /// majority of the nodes are affected.
     spoilt: BTreeMap<String, Duration>,
-    /// The hosts that must work at the end of the simulation; `None` before the end.
+    /// The hosts that must be operational when the simulation ends. `None` until the simulation
+    /// ends.
     core: Option<Vec<String>>,
-    /// When the disk of each node last lost data; `None` if the disk has never lost data.
+    /// The time of the most recent data loss on each node's disk, or `None` if no loss has been
+    /// recorded.
     disks: BTreeMap<String, Option<Duration>>,
-    /// When each device was last deleted from the server.
+    /// The time at which each device was last deleted from the server.
     deleted: BTreeMap<DevEui, Duration>,
-    /// The uplinks that each running node has acknowledged to gateways since its start.
+    /// The uplinks that each running node has received from gateways and acknowledged. When a node
+    /// boots, its list of uplinks is cleared.
     taken: BTreeMap<String, Vec<Reading>>,
-    /// True if a fault other than `stop` has begun, or if the scenario always disturbs the network.
+    /// True if a node is allowed to lose uplinks even when it shuts down gracefully. The flag is
+    /// set if the simulated network is unreliable, or if any fault except `stop` (a graceful
+    /// shutdown) has been injected.
     disturbed: bool,
 }
 
@@ -68,8 +83,8 @@ impl NoLossAfterAck {
         }
     }
 
-    /// Records an acknowledgement. Returns an error text if the uplink is neither in the log nor on
-    /// a disk.
+    /// Records that a node has acknowledged an uplink to the device. Returns an error message if
+    /// the uplink has been neither committed by the cluster nor buffered on any node's disk.
     fn acknowledged(&mut self, reading: &Reading, at: Duration) -> Option<String> {
         let is_first = !self.promised.contains_key(reading);
         self.promise(reading, at, "acknowledged to the device");
@@ -78,11 +93,13 @@ impl NoLossAfterAck {
             .then(|| format!("acknowledged, but neither in the log nor on a disk: {reading:?}"))
     }
 
-    /// Records that a node has finished its work and ends. If a majority of the nodes runs, the
-    /// server must not lose the uplinks that this node has acknowledged to gateways.
+    /// Records that a node has completed a graceful shutdown. From now on, the server must not lose
+    /// any uplink that this node acknowledged to a gateway. The guarantee applies only if a
+    /// majority of the nodes is running.
     fn stopped(&mut self, node: &str, at: Duration) {
         let taken = self.taken.remove(node).unwrap_or_default();
-        // The stopping node still counts as a running node.
+        // The `taken` map has one entry per running node. Count the node that has just stopped as
+        // well, because it could still vote while it was shutting down.
         let has_quorum = (self.taken.len() + 1) * 2 > self.disks.len();
         if has_quorum && !self.disturbed {
             for reading in taken {
@@ -101,22 +118,25 @@ impl NoLossAfterAck {
 
     fn is_exempt(&self, reading: &Reading, promise: &Promise) -> bool {
         let after = |lost: &Option<Duration>| lost.is_some_and(|lost| lost >= promise.at);
-        // A committed log entry is on a majority of the disks, but may be missing on all other
-        // disks.
+        // A committed log entry is stored on a majority of the disks, but might be missing from all
+        // the other disks.
         let lost = self.disks.values().filter(|lost| after(lost)).count();
         let destroyed = lost * 2 > self.disks.len();
         let deleted = self.deleted.get(&reading.device).is_some_and(|at| *at >= promise.at);
         destroyed || deleted || self.is_waiting(reading) || self.was_alone(reading, promise)
     }
 
-    /// Returns whether the uplink still waits at a node that need not work at the end.
+    /// Returns whether the uplink is buffered on a node that might stay faulty. A faulty node might
+    /// be unable to forward the uplink. At the end of a run, a minority of the nodes is allowed to
+    /// remain faulty.
     fn is_waiting(&self, reading: &Reading) -> bool {
         let Some(core) = &self.core else { return false };
         self.kept.disks_of(&reading.into()).iter().any(|node| !core.contains(node))
     }
 
-    /// Returns whether all disks that had the uplink at its acknowledgement have lost data before
-    /// the log accepted the uplink.
+    /// Returns whether the uplink was lost to disk failures before the cluster could commit it.
+    /// This is the case if all copies that were on disk when the uplink was acknowledged have since
+    /// been lost.
     fn was_alone(&self, reading: &Reading, promise: &Promise) -> bool {
         let Some(disks) = &promise.disks else { return false };
         let is_spoilt = |node: &String| self.spoilt.get(node).is_some_and(|at| *at >= promise.at);
@@ -190,7 +210,8 @@ mod tests {
         history::acknowledgement(0, reading(f_cnt, "21.5"))
     }
 
-    /// Returns the facts that the log accepts an uplink and that a node acknowledges it.
+    /// Builds two simulation events: the cluster commits an uplink, and then a node acknowledges
+    /// the uplink.
     fn decided(f_cnt: u32) -> [Fact; 2] {
         [taken(&reading(f_cnt, "21.5")), acknowledged(f_cnt)]
     }

@@ -1,25 +1,31 @@
-//! S8, downlink queue: a device receives its queued downlinks in the order of the queue, each at
-//! most once. A device never receives a cancelled downlink.
+//! S8, downlink queue: a device receives its queued downlinks in queue order, and receives each
+//! downlink at most once. A device never receives a cancelled downlink.
 //!
-//! The checker compares the requests to queue or cancel a downlink with the downlinks that nodes
-//! send and that devices receive:
+//! The checker records every request that enqueues or cancels a downlink. The checker also watches
+//! which downlinks the nodes send and which downlinks reach the devices. It verifies the following
+//! rules:
 //!
-//! * Nodes send only application payloads that were queued for the device.
+//! * Every application payload that a node sends to a device must have been queued for that device.
 //! * All transmissions of a queued downlink have the same frame counter. A node is allowed to
-//!   repeat the same bytes in RX2, through another gateway, or as the answer to a repeated uplink.
-//!   If a queued downlink is lost, the server does not send it with a new frame counter.
-//! * Nodes send queued downlinks in the order in which they were queued. If two requests to queue a
-//!   downlink overlapped in time, either order is correct. If a request to queue a downlink got no
-//!   answer, any order is correct, because the node may have queued the downlink at any time.
-//! * Nodes never send a downlink that was cancelled, or that a node has refused to queue.
+//!   resend an identical downlink in RX2, through another gateway, or in response to a
+//!   retransmitted uplink. If a queued downlink is lost, the server does not resend it with a new
+//!   frame counter.
+//! * Downlinks are sent in the order in which clients enqueued them. If two enqueue requests
+//!   overlapped in time, their downlinks are allowed to be sent in either order. An enqueue request
+//!   that got no response might have taken effect at any time. If an enqueue request got no
+//!   response, its downlink is therefore allowed to be sent after downlinks that were enqueued
+//!   later.
+//! * Nodes never send a cancelled downlink. Nodes never send a downlink that the server has refused
+//!   to enqueue.
 //!
-//! Two nodes can send queued downlinks to the same device at almost the same time, and a slow disk
-//! can delay the first downlink. The delayed downlink has the lower frame counter, so the device
-//! ignores it if the second downlink has arrived first. The loss of a delayed downlink is no
-//! violation.
+//! If two nodes send to one device at almost the same time, a slow disk can make the downlinks
+//! leave in the wrong order. The device then receives the higher frame counter first, and so
+//! ignores the downlink with the lower counter. The checker does not report a violation if the
+//! frame counters are in queue order and only the transmissions are out of order.
 //!
-//! After a majority of the disks has lost all data, the remaining disks may contain an old queue.
-//! The server may then send downlinks again that it has already sent.
+//! If a majority of the disks are wiped, the surviving disks might hold an outdated copy of the
+//! downlink queue. A server with an old copy of the queue cannot know which downlinks it has
+//! already sent, so it is allowed to send them again.
 //!
 //! Source: `api/proto/api/device.proto` of repository chirpstack/chirpstack.
 
@@ -32,21 +38,23 @@ use lorawan::{DevAddr, DevEui};
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Answer, Fact, Seen};
 
-/// Maximum number of different frame counters for one queued downlink. Confirmed downlinks have the
-/// same limit as unconfirmed ones, because the server never repeats a queued downlink. If a device
-/// does not acknowledge a confirmed downlink, the application gets an event with `acknowledged:
-/// false`. The application can then queue the downlink again (see `mac::transition::confirm`).
+/// The maximum number of attempts to deliver one queued downlink. A new attempt begins whenever the
+/// payload is sent with a new frame counter. The server makes only one attempt, even for a
+/// confirmed downlink. If a device does not acknowledge a confirmed downlink, the application
+/// receives an event with `acknowledged: false`. It is up to the application to enqueue the
+/// downlink again (see `mac::transition::confirm`).
 const TRIES_MAX: usize = 1;
 
 #[derive(Clone, Debug, Default)]
 struct Item {
-    /// When the request to queue the downlink began.
+    /// The time at which the enqueue request was issued.
     since: Duration,
-    /// When the request to queue the downlink ended, and its result; `None` while the request has
-    /// no result.
+    /// The completion time and the result of the enqueue request. `None` while the request is
+    /// pending.
     ended: Option<(Duration, Answer)>,
     cancelled: bool,
-    /// Whether nodes that are lost had sent the downlink. The downlink may still be on its way.
+    /// True if the downlink had already been sent when a majority of the disks were wiped. A
+    /// downlink that was sent before the data loss might still be in flight.
     forgotten: bool,
     numbers: BTreeSet<(DevAddr, u32)>,
     arrived: usize,
@@ -56,8 +64,8 @@ struct Item {
 #[derive(Debug, Default)]
 pub struct DownlinkQueue {
     items: BTreeMap<(DevEui, Bytes), Item>,
-    /// The newest queued downlink that was sent to each device: when the request to queue it began,
-    /// and its frame counter.
+    /// For each device, the most recently queued downlink that has been sent. Each map value holds
+    /// the time at which that downlink was enqueued, followed by its DevAddr and frame counter.
     latest: BTreeMap<DevEui, (Duration, (DevAddr, u32))>,
 }
 
@@ -129,8 +137,8 @@ impl DownlinkQueue {
         (arrived > tries).then(text)
     }
 
-    /// Records that a majority of the disks is lost. The server may no longer know which downlinks
-    /// it has sent.
+    /// Records that a majority of the disks have been wiped. After its disks are wiped, the server
+    /// might not remember which downlinks it has sent.
     fn unsent(&mut self) {
         self.latest.clear();
         for item in self.items.values_mut() {
@@ -139,8 +147,8 @@ impl DownlinkQueue {
         }
     }
 
-    /// Records that a device has lost its memory in a restart. After such a restart, a device can
-    /// accept an old downlink once more.
+    /// Records that a device has rebooted and lost its stored state. A device that has lost its
+    /// state might accept an old downlink a second time.
     fn forgotten(&mut self, device: DevEui) {
         let of_device = (device, Bytes::new())..;
         let items = self.items.range_mut(of_device).take_while(|((whose, _), _)| *whose == device);
@@ -254,8 +262,9 @@ mod tests {
             arrived(B),
         ];
         assert!(found(in_order).is_empty());
-        // Nodes can send the downlinks A and B in either order if their requests overlapped, or if
-        // the request for A got no answer.
+        // If two enqueue requests overlap in time, either downlink is allowed to be sent first. A
+        // request that got no response might take effect at any time, so its downlink has no fixed
+        // place in the queue.
         let overlapping =
             [asked(A), asked(B), queued(A, Done), queued(B, Done), sent(1, B), sent(2, A)];
         assert!(found(overlapping).is_empty());
@@ -264,7 +273,7 @@ mod tests {
         assert!(found(unknown).is_empty());
         let withdrawn = [asked(A), queued(A, Done), cancelled(A, Done)];
         assert!(found(withdrawn).is_empty());
-        // The node answers the request to queue the downlink only after it has sent the downlink.
+        // The node sends the downlink before it responds to the enqueue request.
         assert!(found([asked(A), sent(1, A), arrived(A), queued(A, Done)]).is_empty());
         let forgets = Fact::Rebooted { device: device(1), memory_lost: true };
         assert!(found([asked(A), sent(1, A), arrived(A), forgets, arrived(A)]).is_empty());

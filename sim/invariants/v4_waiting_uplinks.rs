@@ -1,17 +1,19 @@
-//! V4, waiting uplinks: the replicated log decides about every uplink that had to wait for it.
+//! V4, buffered uplinks: if a node buffers an uplink on disk, the cluster must eventually accept or
+//! reject the uplink.
 //!
-//! A node that is cut off keeps its uplinks on the disk. The checker observes the disks and the
-//! entries of the log:
+//! A node that is isolated by a network partition buffers its uplinks on disk. The checker observes
+//! the nodes' disks and the Raft log:
 //!
-//! * When no new faults begin, the log must decide about each waiting uplink within 30 s. The
-//!   checker examines only the nodes that must work at the end of the simulation.
-//! * If an uplink enters the log more than 10 s after a gateway has received it, the uplink must be
-//!   marked as late.
-//! * The event of a late uplink must contain the time at which a node received the uplink, and not
-//!   the time of the log's decision.
+//! * After the simulation has stopped injecting faults, the cluster must accept or reject each
+//!   buffered uplink within 30 s. A minority of the nodes might stay faulty until the end of the
+//!   run. Uplinks that are buffered on a faulty node are exempt from the 30 s deadline.
+//! * If an uplink reaches the Raft log more than 10 s after a gateway received it, the uplink must
+//!   be marked as late.
+//! * Even if an uplink is committed late, the timestamp in its event must be the time when a node
+//!   received the uplink, not the commit time.
 //!
-//! The checker does not examine the time of uplinks if clocks are wrong, or if a gateway or an
-//! attacker can send old copies of an uplink.
+//! Faults such as a wrong clock or a replayed uplink make timestamps unreliable. When timestamps
+//! are unreliable, the checker skips the two rules about delayed uplinks and their timestamps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,29 +27,35 @@ use super::{Invariant, Violation, violation};
 use crate::clocks::EPOCH_UNIX_SECS;
 use crate::oracle::{Fact, FrameStep, Seen, UplinkId};
 
-/// Maximum time for which an uplink waits after all faults have ended.
+/// The time limit for accepting or rejecting an uplink that is buffered on disk. The limit applies
+/// only after the simulation has stopped injecting faults.
 const DECIDED_WITHIN: Duration = Duration::from_secs(30);
-/// If an uplink enters the log later than this after its reception, it must be marked as late.
+/// If an uplink reaches the Raft log with a longer delay than this, it must be marked as late. The
+/// delay is measured from the uplink's reception at a gateway.
 const LATE_AFTER: Duration = Duration::from_secs(10);
-/// Maximum difference between the time of a reception and the time in the uplink's event. A node
-/// can be slow to read the datagram of a gateway.
+/// The maximum allowed difference between an uplink's actual reception time and the timestamp in
+/// its event. Some tolerance is needed because a node might be slow to read a gateway's datagram.
 const TIME_OFF: Duration = Duration::from_secs(3);
 
-/// Checks that the log decides about all uplinks that had to wait (invariant V4).
+/// Checks that the cluster eventually accepts or rejects every uplink that was buffered on disk
+/// (invariant V4).
 #[derive(Debug, Default)]
 pub struct WaitingUplinks {
     kept: KeptUplinks,
-    /// When no new faults began from then on; `None` before that time.
+    /// The time at which the simulation stopped injecting new faults. `None` while faults are still
+    /// being injected.
     calm: Option<Duration>,
-    /// When each node began to keep each uplink.
+    /// The time at which each uplink was first buffered on disk, keyed by node and uplink.
     since: BTreeMap<(String, FrameName), Duration>,
-    /// For each node: the first uplink about which the log decided too late, and when.
+    /// Maps each node to the first uplink that stayed on its disk for too long (see
+    /// `DECIDED_WITHIN`). Each entry also holds the time at which the node finally deleted the
+    /// uplink.
     tardy: BTreeMap<String, (FrameName, Duration)>,
-    /// When a gateway first and last received each uplink.
+    /// For each uplink, the times of its first and last reception by a gateway.
     heard: BTreeMap<UplinkId, (Duration, Duration)>,
-    /// The log entries with uplinks that the checker has already examined.
+    /// The uplinks that the checker has already examined, each with its Raft log index.
     examined: BTreeSet<(u64, FrameName)>,
-    /// True if the times of uplinks can be wrong.
+    /// True if uplink timestamps might be unreliable.
     no_times: bool,
     late: u64,
 }
@@ -60,7 +68,7 @@ impl WaitingUplinks {
         }
     }
 
-    /// Examines an uplink that a node proposes to the log.
+    /// Examines an uplink that a node has proposed for the Raft log.
     fn proposed(&mut self, at: Duration, index: u64, uplink: &AcceptUplink) -> Option<String> {
         let is_new = self.examined.insert((index, FrameName::of(uplink)));
         self.late += u64::from(is_new && uplink.late);
@@ -173,9 +181,10 @@ mod tests {
         judge(&mut WaitingUplinks::default(), history).len()
     }
 
-    /// Returns the facts that a gateway receives an uplink, that nothing happens for `pause`
-    /// seconds, and that the uplink then enters the log. The argument `told` is the time in the
-    /// uplink's event, in seconds.
+    /// Builds the simulation events for an uplink that reaches the Raft log with a delay. `pause`
+    /// is the number of seconds that the simulation waits between receiving the uplink and logging
+    /// it. `told` sets the reception time that is written in the log entry, in seconds from the
+    /// start of the simulation.
     fn after(pause: usize, late: bool, told: i64) -> Vec<Fact> {
         let heard = Fact::Heard {
             gateway: history::gateway(1),

@@ -1,38 +1,49 @@
-//! V5, receive windows: while no fault is active, the server answers every confirmed uplink and
-//! every join-request in RX1 or RX2.
+//! V5, receive windows: the server responds to every confirmed uplink and join-request in RX1 or
+//! RX2, unless a fault is active.
 //!
-//! The checker examines the confirmed uplinks and join-requests that reach a gateway with a
-//! connection to a node. For each confirmed uplink and join-request, a gateway must accept an
-//! answer before the receive window opens.
+//! The checker examines only frames that were received by a gateway with a working connection to a
+//! node. For each confirmed uplink and join-request, a gateway must accept the server's response
+//! before the receive window opens.
 //!
-//! A missing answer is a violation only under the following conditions:
+//! A missing response is a violation only if all of the following conditions hold:
 //!
-//! * No fault is active, and no fault has ended within the time `bounds.calm` of the scenario. Each
-//!   node has been running for at least `bounds.calm`.
-//! * No disk is slow. With a slow disk, an answer is allowed to be missing, but not to be late.
-//! * No disk fault has happened in the last 45 s. A disk fault can take effect late, for example
-//!   when the node makes its next write.
+//! * No fault is active, and the cluster has had time to recover from the last fault. The scenario
+//!   key `bounds.calm` sets how long the cluster is given to recover. The `bounds.calm` grace
+//!   period also applies after a node boots.
+//! * No disk is slow. While a disk is slow, a node is allowed to leave a frame unanswered. Even
+//!   with a slow disk, a node must never send a downlink too late for its receive window.
+//! * No disk fault has occurred in the last 45 s. A disk fault can have a delayed effect, for
+//!   example at the node's next write.
 //!
 //! The checker has special rules for the following cases:
 //!
-//! * A gateway answers TOO_LATE or TOO_EARLY if the node has requested a wrong transmission time. A
-//!   wrong transmission time is a violation, even if the device gets its answer in another receive
-//!   window.
-//! * If a gateway is busy with another downlink in one receive window, the node can use the other
-//!   receive window or another gateway. If no gateway is free, the checker counts the missing
-//!   answer, but reports no violation. A gateway that answers TX_POWER cannot send with the power
-//!   of RX2, so the node can use only RX1.
-//! * Some scenarios always lose datagrams, so an answer can be lost at any time. In scenarios that
-//!   always lose datagrams, the checker expects an answer only under two conditions: the log
-//!   contains the frame, and the node has recently sent the gateway a downlink. Without a recent
-//!   downlink, the node might not know the gateway, because the gateway's PULL_DATA might have been
-//!   damaged.
-//! * After a gateway has switched to another node, it gets no downlinks before its next PULL_DATA.
-//!   The checker ignores frames that a gateway receives between the switch and this PULL_DATA.
-//! * When a majority of the disks is lost, the server may not know the sessions of all devices. The
-//!   checker expects no answers for a device until the log contains an uplink of it again.
-//! * The server refuses join-requests with a used or falling DevNonce, and frames of a device that
-//!   has lost its frame counters. The checker expects no answer to a frame that the server refuses.
+//! * A gateway reports TOO_LATE or TOO_EARLY in its TX_ACK if the node requested a transmission
+//!   time that the gateway cannot meet. A TOO_LATE or TOO_EARLY error from a gateway is a violation
+//!   in itself. The checker reports a TOO_LATE or TOO_EARLY error even if the node then retries the
+//!   downlink successfully.
+//! * If a gateway is busy with another downlink during one receive window, the node can use the
+//!   other window or a different gateway. If all gateways are busy, the frame is allowed to go
+//!   unanswered, and is only counted in the statistics. A gateway reports TX_POWER if it cannot
+//!   transmit at the requested power. After a TX_POWER error, the checker assumes that the gateway
+//!   cannot reach the power required for RX2. The checker then treats RX2 as unavailable on that
+//!   gateway.
+//! * Some scenarios drop datagrams throughout the run, so a response might be lost at any time. On
+//!   a lossy network, the checker expects a response only to frames that have reached the Raft log.
+//!   On a lossy network, the checker expects a response through a gateway only if a node has
+//!   recently sent that gateway a downlink. A recent downlink is the checker's evidence that the
+//!   cluster knows the gateway's address. Nodes learn a gateway's address from PULL_DATA datagrams,
+//!   which a lossy network might corrupt.
+//! * A gateway that has switched to another node receives no downlinks until it sends its next
+//!   PULL_DATA. Until the new node receives that PULL_DATA, the checker expects no response to the
+//!   gateway's uplinks.
+//! * If a majority of the disks are wiped, the server might lose some device sessions. The server
+//!   cannot respond to a device whose session it has lost. After a disk wipe, the checker therefore
+//!   tolerates missing responses until it has proof that the device has a session. A new uplink in
+//!   the Raft log proves that the session exists.
+//! * The server rejects a join-request whose DevNonce has been used before. For devices that use
+//!   LoRaWAN 1.0.4 or later, the server also rejects a DevNonce that is lower than an earlier one.
+//!   The server also rejects frames from a device that has lost its frame counters. The checker
+//!   expects no response to a frame that the server rejects.
 //!
 //! Source: LoRaWAN 1.0.3 §3.3.
 
@@ -51,85 +62,92 @@ use super::air::Air;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Order, Reading, Seen, Transmission};
 
-/// Time from the end of a frame until RX2 opens: first for data frames, then for join-requests.
+/// The delay from the end of an uplink until RX2 opens. The first element applies to data frames,
+/// and the second to join-requests.
 const LAST_WINDOW: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(6)];
-/// Time for which a disk fault counts as active: a write or fsync that fails, a write to a wrong
-/// place, or flipped bits. A node may notice a disk fault late, and needs time to recover. A replay
-/// of recorded frames also counts as an active fault for 45 s. A node no longer answers a frame
-/// that was replayed too often, and the device must first send a new frame.
+/// The grace period after a disk fault, during which the server is allowed to leave frames
+/// unanswered. Disk faults are failed writes, failed fsyncs, misdirected writes and bit flips. The
+/// period is long because a node might notice a disk fault much later and only then begin to
+/// recover. The server is also allowed to leave frames unanswered for this long after a simulated
+/// replay attack. A node responds to the same frame only a limited number of times. By replaying a
+/// frame, an attacker can use up all the responses that the node allows for that frame. The server
+/// then ignores the device's own retransmissions, and responds again only when the device sends a
+/// new frame.
 const LIES_IN_WAIT: Duration = Duration::from_secs(45);
-/// Time after a pause of the disk during which the server can mistake a repeated uplink for a copy
-/// from another gateway. The server accepts the original uplink only after the pause, and therefore
-/// shortly before the repeated uplink arrives.
+/// The server is allowed to leave frames unanswered for this long after a disk stall has ended.
+/// While a disk is stalled, an uplink might wait so long for its commit that the device retransmits
+/// it. The retransmission might arrive just after the original uplink is committed. The server
+/// might then assume that two gateways received the same transmission, and discard the
+/// retransmission as a duplicate.
 const COPIES: Duration = Duration::from_secs(1);
-/// Minimum time for which a node remembers a gateway's address after it has sent the gateway a
+/// The minimum time for which a node remembers a gateway's address after sending that gateway a
 /// downlink.
 const PATH_LASTS: Duration = Duration::from_secs(30);
-/// Maximum length in bytes of an answer to an uplink or join-request. The checker uses this length
-/// to find out whether an answer fits between two other transmissions of a gateway.
+/// The maximum length in bytes of a response to an uplink or join-request. The checker uses this
+/// worst-case length to decide whether a response would fit into a gateway's transmit schedule.
 const ANSWER_LEN_MAX: u8 = 48;
-/// Time between the last receive window of a frame and the checker's decision about the frame. A
-/// fault that is reported before this decision can still explain a missing answer.
+/// How long the checker waits after a frame's last receive window before it decides whether the
+/// response is missing. A fault might be reported only after it has caused a missed response.
+/// Waiting lets the checker learn of the fault before it blames the server.
 const SETTLES_AFTER: Duration = Duration::from_secs(5);
 
-/// Identifies a frame that needs an answer: an uplink, or a join-request of a device.
+/// Identifies a frame that requires a response: either a confirmed uplink or a join-request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
     Data(Reading),
     Join(DevEui, DevNonce),
 }
 
-/// One transmission of a frame that needs an answer, and what the checker knows about the answer.
+/// Tracks how the server responded to one transmission of a confirmed uplink or join-request.
 #[derive(Clone, Debug)]
 struct Frame {
     key: Key,
     at: Duration,
-    /// When the last receive window of the frame opens.
+    /// The time at which the frame's last receive window opens.
     until: Duration,
-    /// The gateways that have received the frame and can reach a node. For each gateway, the list
-    /// also contains the value of the gateway's counter at the reception.
+    /// The gateways that have received the frame and can reach a node. Each entry holds a gateway's
+    /// EUI and the time of reception (`tmst`), in microseconds.
     live: Vec<(GatewayEui, u32)>,
-    /// True if a fault was active before the receive windows of the frame were over.
+    /// True if a fault might have prevented the server from responding to the frame in time.
     disturbed: bool,
-    /// True if a slow disk delayed a node until the receive windows of the frame were over.
+    /// True if a slow disk might have prevented the server from responding to the frame in time.
     slow: bool,
-    /// The gateways that received the frame according to the replicated log, each with its counter
-    /// value.
+    /// The gateways that received the frame, as recorded in the Raft log. Each entry holds a
+    /// gateway's EUI and the time of reception (`tmst`), in microseconds.
     received: Vec<(GatewayEui, u32)>,
-    /// The answers that nodes have sent to gateways, each with the status in the gateway's TX_ACK.
-    /// The status is `None` if the gateway has sent no TX_ACK.
+    /// The responses that nodes have sent to gateways, each paired with the status from the
+    /// gateway's TX_ACK. The status is `None` if the gateway has sent no TX_ACK.
     answers: Vec<(Order, Option<TxStatus>)>,
 }
 
-/// Checks that the server answers frames in their receive windows (invariant V5).
+/// Checks that the server responds to frames in time for their receive windows (invariant V5).
 #[derive(Debug, Default)]
 pub struct Windows {
     rough: bool,
     calm: Duration,
-    /// The names of the active faults. The map's value tells how many faults with the same name are
-    /// active.
+    /// Maps the name of each active fault to the number of its active instances.
     faults: BTreeMap<String, u32>,
-    /// Simulated time until which the latest fault counts as active.
+    /// The checker treats the most recent fault as active until this simulated time.
     wrong_until: Duration,
     stalled_until: Duration,
-    /// The number of disks that a fault slows down.
+    /// The number of disks that are currently slowed down by a fault.
     slow_disks: u32,
     frames: VecDeque<Frame>,
-    /// For each session of a device: the highest frame counter that the device has sent, and the
-    /// uplink with this frame counter.
+    /// Maps each device session to its highest uplink frame counter so far and the corresponding
+    /// uplink.
     highest: BTreeMap<(DevEui, DevAddr), (u32, Reading)>,
-    /// Devices whose sessions may have been lost with the disks. Such a device gets no answer until
-    /// it joins again.
+    /// The devices whose sessions might have been lost when the disks were wiped. A device whose
+    /// session was lost gets no response until it activates again.
     unknown: BTreeSet<DevEui>,
     /// The join-requests that each device has sent.
     joins: BTreeMap<DevEui, Asked>,
     nonces_rise: bool,
     region: Option<&'static Region>,
     air: Air,
-    /// When a node last sent a downlink to each gateway. The checker forgets these times when a
-    /// node starts.
+    /// For each gateway, the time at which a node last sent it a downlink. The checker clears this
+    /// map whenever a node boots.
     asked_at: BTreeMap<GatewayEui, Duration>,
-    /// Gateways that have switched to another node, and have not sent that node a PULL_DATA yet.
+    /// The gateways that have switched to a new node but have not yet sent that node a PULL_DATA.
     moved: BTreeSet<GatewayEui>,
     met: u64,
     crowded: u64,
@@ -151,7 +169,7 @@ impl Windows {
         self.slow_disks > 0 || at < self.stalled_until + COPIES
     }
 
-    /// Records that a disk is too slow until the time `until`.
+    /// Records that a disk is stalled or slow until the given end time.
     fn stall(&mut self, at: Duration, until: Duration) {
         self.stalled_until = self.stalled_until.max(until);
         let open = self.frames.iter_mut().filter(|frame| frame.until >= at);
@@ -163,8 +181,9 @@ impl Windows {
         self.stall(at, at);
     }
 
-    /// Records that a fault is active until the time `until`. The checker ignores frames whose
-    /// receive windows are not over at the time `at`.
+    /// Records that a fault is active until the given end time. The fault might affect frames that
+    /// are still waiting for their last receive window. The checker therefore stops expecting a
+    /// response to those frames.
     fn disturb(&mut self, at: Duration, until: Duration) {
         self.wrong_until = self.wrong_until.max(until);
         let open = self.frames.iter_mut().filter(|frame| frame.until >= at);
@@ -200,8 +219,9 @@ impl Windows {
         (asked.last, asked.fresh) = (nonce, !(used || rises && higher));
     }
 
-    /// Returns the `Key` that identifies a frame received by a gateway; `None` if the server is
-    /// allowed to refuse the frame.
+    /// Returns the key under which the checker tracks a received frame. Returns `None` if the frame
+    /// has a stale frame counter or DevNonce, because the server does not have to respond to stale
+    /// frames.
     fn key(&self, device: DevEui, reading: Option<&Reading>) -> Option<Key> {
         match reading {
             Some(reading) => {
@@ -235,8 +255,8 @@ impl Windows {
         });
     }
 
-    /// Records that a gateway has switched to another node. The gateway may miss the latest
-    /// downlinks of the previous node.
+    /// Records that a gateway has switched to another node. When a gateway switches nodes,
+    /// downlinks that are still in flight from its old node might be lost.
     fn hopped(&mut self, at: Duration, gateway: GatewayEui) {
         self.asked_at.remove(&gateway);
         self.moved.insert(gateway);
@@ -246,8 +266,9 @@ impl Windows {
         }
     }
 
-    /// Returns whether downlinks for a gateway are lost. After a gateway has switched to another
-    /// node, the new node cannot send downlinks before the gateway's next PULL_DATA.
+    /// Returns true if the gateway has just switched to a new node that does not know the gateway's
+    /// address yet. After a gateway switches nodes, the new node cannot send it downlinks until the
+    /// gateway's next PULL_DATA arrives.
     fn is_lost(&mut self, gateway: GatewayEui, live: bool) -> bool {
         if live {
             self.moved.remove(&gateway);
@@ -293,7 +314,8 @@ impl Windows {
         }
     }
 
-    /// Returns whether all gateways that received the frame were busy in both receive windows.
+    /// Returns true if every gateway was unavailable during both receive windows. Only gateways
+    /// that received the frame are considered.
     fn is_crowded(&self, frame: &Frame) -> bool {
         let Some(region) = self.region else { return false };
         let delay1 = match frame.key {
@@ -317,16 +339,17 @@ impl Windows {
             let rx2_is_taken = too_loud || taken(*gateway, *tmst, later, rx2);
             taken(*gateway, *tmst, delay1, rx1) && rx2_is_taken
         };
-        // A node cannot distinguish two gateways with the same EUI, and treats them as one gateway
-        // with one counter.
+        // A node cannot distinguish two gateways that share an EUI, so it treats them as one
+        // gateway with a single microsecond counter.
         heard.iter().all(|(gateway, _)| {
             let mut same = heard.iter().filter(|(other, _)| other == gateway);
             same.any(crowded)
         })
     }
 
-    /// Checks all frames whose receive windows ended at least [`SETTLES_AFTER`] before the time
-    /// `at`.
+    /// Reports the frames that did not get a response in time. This method checks a frame only
+    /// after its RX2 window has opened and a further delay has passed ([`SETTLES_AFTER`]). The
+    /// delay gives the simulator time to report faults.
     fn settle(&mut self, at: Duration) -> Vec<String> {
         let mut misses = Vec::new();
         while self.frames.front().is_some_and(|frame| frame.until + SETTLES_AFTER <= at) {
@@ -350,7 +373,8 @@ impl Windows {
     }
 }
 
-/// Returns the receptions in a log command; `None` if the command is not about the frame `key`.
+/// Returns the gateway receptions that a Raft command contains. Returns `None` if the command is
+/// not about the given frame.
 fn receptions<'a>(key: &Key, command: &'a Command) -> Option<&'a [Reception]> {
     match (key, command) {
         (Key::Data(reading), Command::AcceptUplink(uplink)) => {
@@ -371,7 +395,7 @@ enum Verdict {
     Met,
     /// Every gateway that received the frame was busy with another transmission.
     Crowded,
-    /// The network may have lost the answer.
+    /// The network might have dropped the response.
     Unknown,
     Missed(String),
 }
@@ -381,8 +405,9 @@ impl Frame {
         self.answers.iter().any(|(_, said)| *said == Some(status))
     }
 
-    /// Reports a violation if a node asked a gateway to send at a wrong time. A wrong time is no
-    /// violation in scenarios that always lose datagrams (`rough`).
+    /// Reports a violation if a gateway rejected a response as TOO_LATE or TOO_EARLY. If `rough` is
+    /// true, the simulated network can delay a downlink or corrupt its timestamp. The node is then
+    /// not to blame for TOO_LATE or TOO_EARLY, so no violation is reported.
     fn wrong_moment(&self, rough: bool) -> Option<Verdict> {
         let wrong = !rough && (self.said(TxStatus::TooLate) || self.said(TxStatus::TooEarly));
         wrong.then(|| Verdict::Missed(format!("a gateway says {:?}", self.answers)))
@@ -395,8 +420,8 @@ impl Frame {
         if self.said(TxStatus::CollisionPacket) {
             return if rough { Verdict::Unknown } else { Verdict::Crowded };
         }
-        // A missing answer is no violation if all gateways were busy in every receive window of the
-        // frame.
+        // A missing response is not a violation if every gateway was busy during both of the
+        // frame's receive windows.
         let received = self.received.iter().any(|(gateway, _)| {
             let mut live = self.live.iter();
             live.any(|(other, _)| other == gateway)

@@ -1,11 +1,19 @@
-//! V6, members: the cluster cleans a member in time, and gives a returning member its vote in time.
+//! V6, membership: the cluster eventually marks an unreachable member as lost. When an unreachable
+//! member comes back, the cluster must promptly make it a Raft voter again.
 //!
-//! * A member that is `down` must be cleaned within `cluster.autoclean` plus 10 s, if enough
-//!   members remain. This time begins again with each new leader, with each fault, and after a
-//!   pause of the log. A member that has restarted in the meantime is exempt, because the leader
-//!   may hear it.
-//! * When no new faults begin, each node that must work at the end must be `up` and a voter within
-//!   60 s. The rule includes nodes that were cleaned, and nodes that were removed and join again.
+//! * If a member stays unreachable, the leader eventually marks the member as lost. The member's
+//!   status then changes from `down` to `cleaned`. A member must not stay `down` for longer than
+//!   `cluster.autoclean` plus 10 s. A member is allowed to stay `down` if marking it as lost would
+//!   leave fewer than `cluster.min_members` members. The checker counts how long a member has been
+//!   `down`, but only while the cluster is stable. Leader elections and faults make the cluster
+//!   unstable, so the count restarts after each election and whenever a fault begins or ends. The
+//!   count also restarts if nothing is committed for more than 2 s, because the leader has probably
+//!   lost its quorum. If a `down` member restarts, the checker no longer expects it to be marked as
+//!   lost, because it might be reachable again.
+//! * After the simulation stops injecting faults, nodes have 60 s to reach the status `up` and
+//!   become voters. A minority of the nodes might stay faulty, and those nodes are exempt from the
+//!   60 s deadline. Even a node that was marked as lost must be a voter again within the 60 s. The
+//!   60 s deadline also applies to a node that rejoins the cluster after being removed.
 //!
 //! Source: docs/cluster.md.
 
@@ -18,26 +26,33 @@ use super::roster::Roster;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, Seen};
 
-/// Time after `cluster.autoclean` within which the leader must have cleaned a member.
+/// After the `cluster.autoclean` timeout expires, the leader has this long to mark the unreachable
+/// member as lost.
 const CLEANED_WITHIN: Duration = Duration::from_secs(10);
-/// After a longer pause between two decisions, the leader may have been without a quorum.
+/// The longest gap between two Raft commits that counts as normal operation. If the cluster commits
+/// nothing for longer than this, the leader has probably lost its quorum.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Time after the last fault within which a returning member must vote.
+/// After the simulation stops injecting faults, a member that rejoins the cluster must become a
+/// Raft voter within this time.
 const VOTES_WITHIN: Duration = Duration::from_secs(60);
 
-/// Checks that members are cleaned and return in time (invariant V6).
+/// Checks that the cluster reacts in time when a member becomes unreachable or comes back
+/// (invariant V6). When `cluster.autoclean` expires, the leader must promptly mark the unreachable
+/// member as lost (status `cleaned`). A member that comes back must promptly regain its Raft vote.
 #[derive(Debug, Default)]
 pub struct Members {
     roster: Roster,
     after: Duration,
     min_members: usize,
-    /// When the log last decided an entry.
+    /// The time of the most recent Raft commit.
     decided: Duration,
-    /// Since when one leader has worked without a disturbance.
+    /// The time at which the cluster last became stable. A new stable period begins when the leader
+    /// changes, when commits resume after a long gap, or when a fault begins or ends.
     steady: Duration,
-    /// Since when each node has been `down` without a restart.
+    /// Records the time at which each node's status changed to `down`. A node's entry is removed
+    /// when the node restarts.
     down: BTreeMap<String, Duration>,
-    /// Since when each node has been `up` and a voter.
+    /// Records the time at which each node became a Raft voter with the status `up`.
     voting: BTreeMap<String, Duration>,
     calm: Duration,
 }
@@ -52,7 +67,8 @@ impl Members {
         self.voting = voting.into_iter().map(since).collect();
     }
 
-    /// Finds a member that the leader should have cleaned by now.
+    /// Finds a member that has been `down` for too long. The leader should have changed that
+    /// member's status to `cleaned` by now.
     fn overdue(&mut self, at: Duration) -> Option<String> {
         let full = [MemberStatus::Up, MemberStatus::Healing, MemberStatus::Down];
         let members = self.roster.members.values().filter(|one| full.contains(&one.status));
@@ -118,7 +134,7 @@ impl Invariant for Members {
     }
 }
 
-/// Returns the nodes among the hosts that must work at the end.
+/// Filters a list of host names down to the cluster nodes, leaving out gateways and clients.
 fn nodes(core: &[String]) -> impl Iterator<Item = &String> {
     core.iter().filter(|host| host.trim_end_matches(|c: char| c.is_ascii_digit()) == "n")
 }
@@ -132,7 +148,8 @@ mod tests {
     use super::*;
     use crate::oracle::{MemberStep, Setting};
 
-    /// Returns what the checker finds after `n3` has become `down`. Each fact takes one second.
+    /// Returns the violations that the checker reports in a cluster where `n3` has just been marked
+    /// `down`. The checker receives the given events at a rate of one per simulated second.
     fn found(min_members: usize, facts: impl IntoIterator<Item = Fact>) -> String {
         let setting = Setting { autoclean: Duration::from_secs(20), min_members, ..SETTING };
         let begins = [Fact::Begins(setting), listed(1, &[Up; 3]), listed(2, &[Up, Up, Down])];

@@ -1,4 +1,5 @@
-//! Finds rare situations with uplinks that had to wait for the replicated log.
+//! Measures how well the simulations cover edge cases that involve buffered uplinks. A node buffers
+//! an uplink on disk until the cluster can commit it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,25 +9,30 @@ use store::{Command, MemberStatus, Proposal};
 use super::Mark;
 use crate::oracle::{Acceptance, Fact, FrameStep, RaftStep, Reading, Transmission, UplinkId};
 
-/// What the simulator must remember to recognise these rare situations.
+/// Tracks what happens to buffered uplinks during a simulation, and detects edge cases for the
+/// coverage report.
 #[derive(Debug, Default)]
 pub(super) struct Waited {
     accepted: BTreeSet<UplinkId>,
-    /// Raft id of the node that must propose each waiting uplink first.
+    /// Maps each buffered uplink to the Raft id of the node that should submit it to the Raft
+    /// leader. A second node stores a backup copy of the uplink, and proposes it only if the first
+    /// node does not.
     keepers: BTreeMap<UplinkId, u64>,
     members: BTreeMap<String, u64>,
-    /// The members whose latest start is not in the log yet. For each member, the map contains the
-    /// highest index in the log at the time of the start.
+    /// Tracks each member that has just booted, until the member's `Boot` command appears in the
+    /// Raft log. The map value is the cluster's highest log index at the moment when the member
+    /// booted.
     unreported: BTreeMap<u64, u64>,
-    /// The sessions in which each node has sent a downlink since its latest start.
+    /// Records which devices each node has sent downlinks to. Each session of a device is recorded
+    /// separately.
     spoke: BTreeSet<(String, DevEui, DevAddr)>,
-    /// The sessions in which each node had sent a downlink before its latest start.
+    /// When a node restarts, its entries move from the `spoke` set to this set.
     spoke_before: BTreeSet<(String, DevEui, DevAddr)>,
     last_index: u64,
 }
 
 impl Waited {
-    /// Returns the rare situations that the next fact of the simulation reveals.
+    /// Examines one simulation event, and returns the edge cases that it triggers.
     pub(super) fn observe(&mut self, fact: &Fact) -> Vec<Mark> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match fact {

@@ -1,7 +1,8 @@
-//! Defines what the simulator observes of uplinks that wait for the replicated log.
+//! Defines the simulation events for uplinks that are buffered on disk.
 //!
-//! A node that is cut off keeps its uplinks on the disk, and can acknowledge them. The node
-//! proposes these uplinks when the log decides again.
+//! A node that is isolated by a network partition buffers its uplinks on disk. The node can send an
+//! ACK to the device before the cluster has committed the uplink. The node proposes its buffered
+//! uplinks when the cluster is able to commit log entries again.
 
 use std::collections::BTreeSet;
 
@@ -11,14 +12,15 @@ use mac::FrameName;
 
 use super::Reading;
 
-/// Identifies an uplink without its DevAddr, which a node does not store with a waiting uplink.
+/// Identifies an uplink. The identifier omits the DevAddr, because a node does not store the
+/// DevAddr when it buffers an uplink on disk.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UplinkId {
     /// The device that sent the uplink.
     pub device: DevEui,
     /// The 32-bit frame counter of the uplink.
     pub f_cnt: u32,
-    /// The decrypted payload of the uplink, which is unique in the simulation.
+    /// The decrypted payload of the uplink. No other uplink in the simulation has the same payload.
     pub payload: Bytes,
 }
 
@@ -29,40 +31,41 @@ impl From<&Reading> for UplinkId {
     }
 }
 
-/// The log's decision to accept an uplink.
+/// The cluster's committed decision to accept an uplink.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acceptance {
     /// The accepted uplink.
     pub uplink: UplinkId,
     /// Raft id of the node that has proposed the uplink.
     pub proposer: u64,
-    /// True if the uplink is marked as late, because it had to wait for the log.
+    /// True if the uplink is marked as late because the cluster could not commit it right away.
     pub late: bool,
-    /// True if the log had already accepted a newer uplink of the same session.
+    /// True if the cluster had already accepted a newer uplink from the same session.
     pub is_behind: bool,
-    /// True if the device has joined again since it sent the uplink.
+    /// True if the device has been activated again since it sent the uplink.
     pub has_ended: bool,
 }
 
-/// Something that happens to an uplink on a node.
+/// Something that happens to an uplink on a node, such as being buffered on disk or accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FrameStep {
-    /// The node is writing an uplink to its disk, because the log has not decided about it. The
-    /// simulator records this step before the disk has stored the uplink.
+    /// The node is buffering an uplink on disk, because the cluster has not committed the uplink
+    /// yet. The simulator records this observation before the disk write completes.
     Kept {
         /// Identifies the uplink on the disk.
         name: FrameName,
-        /// The waiting uplink.
+        /// The buffered uplink.
         uplink: UplinkId,
-        /// Raft id of the node that proposes the uplink first.
+        /// The Raft id of the node that should submit the uplink to the Raft leader. A second node
+        /// stores a backup of the uplink, and proposes the uplink only if the first node does not.
         keeper: u64,
     },
-    /// The node deletes a waiting uplink from its disk.
+    /// The node deletes a buffered uplink from its disk.
     Forgotten(FrameName),
-    /// The node is starting, and its disk contains exactly these waiting uplinks. A power cut can
-    /// have lost the latest ones.
+    /// A booting node has read its buffered uplinks from disk. The set contains every uplink that
+    /// the node found. The most recently buffered uplinks might have been lost in a power failure.
     Found(BTreeSet<FrameName>),
-    /// The disk of the node has lost data, and perhaps waiting uplinks.
+    /// The node's disk has lost data. The lost data might include buffered uplinks.
     Lost,
     /// The node has applied a log entry that accepts an uplink.
     Accepted(Acceptance),

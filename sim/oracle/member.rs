@@ -1,37 +1,39 @@
-//! Defines what the simulator observes of the list of members.
+//! Defines the simulation events that report changes in cluster membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use store::MemberStatus;
 
-/// One member, as the replicated state lists it.
+/// A cluster member, as recorded in the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     /// Name of the simulated node, for example `n1`.
     pub node: String,
     /// The member's status.
     pub status: MemberStatus,
-    /// Number of the member's latest start.
+    /// The member's boot counter, which increases each time the member boots.
     pub boot: u64,
 }
 
 /// A change that concerns the members of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberStep {
-    /// A node has applied a log entry about the start or the status of a member.
+    /// A node has learned from the Raft log that a member has booted or has a new status.
     Listed {
         /// Index of the last applied log entry.
         index: u64,
-        /// All members by their Raft ids, without the removed ones.
+        /// All members, keyed by Raft id. Members that have been removed are not included.
         members: BTreeMap<u64, Listed>,
     },
-    /// A node has applied a log entry that names the voters.
+    /// A node has applied a Raft log entry that defines the set of voters.
     Voters {
         /// Index of the log entry.
         index: u64,
         /// Raft ids of the voters.
         voters: BTreeSet<u64>,
     },
-    /// The node with this name restarts its services, because the leader has asked for it.
+    /// A node is rejoining the cluster after a network partition, and the leader has told it to
+    /// restart. The leader requests a restart only if `cluster.autoheal_mode` is `reboot`. The
+    /// string is the node's name.
     Reboots(String),
 }

@@ -1,7 +1,7 @@
 //! Defines what the simulator observes of a node's Raft data.
 
-/// A change in a node's Raft data: in its copy of the replicated log, its vote, or its state. The
-/// simulator observes the change on the node's disk and in the node's state machine.
+/// A change to a node's Raft log, its vote or its state machine. The simulator detects these
+/// changes by watching the node's disk and state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftStep {
     /// The node has started with this Raft id.
@@ -10,12 +10,12 @@ pub enum RaftStep {
     Voted {
         /// Term of the vote.
         term: u64,
-        /// Raft id of the member that gets the vote.
+        /// Raft id of the candidate that the node voted for.
         leader: u64,
-        /// True if a majority has elected the member that got the vote.
+        /// True if the candidate has won the election.
         elected: bool,
     },
-    /// The node's disk could not store the latest vote, so the node's previous vote is still valid.
+    /// The node failed to write its latest vote to disk, so its previous vote remains in effect.
     Unvoted,
     /// The node has written an entry to its copy of the log. The new entry replaces all older
     /// entries with the same or a higher index.
@@ -31,9 +31,9 @@ pub enum RaftStep {
     Cut(u64),
     /// The node has removed the log entry with this index and all earlier entries.
     Purged(u64),
-    /// The node has a new snapshot, which includes the log up to this index.
+    /// The node has a new snapshot, which covers the log up to this index.
     Snapshot(u64),
-    /// The node has applied a log entry to its state.
+    /// The node has applied a log entry to its state machine.
     Applied {
         /// Index of the log entry.
         index: u64,
@@ -42,7 +42,8 @@ pub enum RaftStep {
         /// Hash of the content of the log entry.
         hash: u64,
     },
-    /// The node has restored its state from a snapshot, which includes the log up to this index.
+    /// The node has restored its state machine from a snapshot that covers the log up to this
+    /// index.
     Restored(u64),
     /// The simulator has computed a hash of the node's state.
     State {
@@ -51,6 +52,6 @@ pub enum RaftStep {
         /// Hash of the node's complete state.
         hash: [u8; 32],
     },
-    /// The disk of the node is empty.
+    /// The node's disk has been wiped.
     Wiped,
 }

@@ -1,5 +1,5 @@
-//! Defines the settings of a simulation that the checkers need, and what the replicated log permits
-//! at its end.
+//! Defines the simulation settings that the invariant checkers need. This module also defines
+//! `Permits`, a summary of the Raft log. A checker compares this summary with the nodes' output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,37 +8,45 @@ use lorawan::{DevAddr, DevEui, DevNonce, JoinEui, JoinNonce, Region};
 
 use super::Reading;
 
-/// Settings of the scenario that apply to the whole simulation.
+/// The scenario settings that apply throughout the simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     /// The LoRaWAN region of the simulated network.
     pub region: &'static Region,
-    /// True if each new DevNonce of a device must be higher than the last one, as in LoRaWAN 1.0.4.
+    /// True if each device's DevNonce must increase with every join-request, as LoRaWAN 1.0.4
+    /// requires.
     pub nonces_rise: bool,
-    /// True if devices may restart their frame counters without a join (`skipFCntCheck`).
+    /// True if devices are allowed to reset their frame counters without activating again
+    /// (`skipFCntCheck`).
     pub resets: bool,
-    /// True if a downlink can miss its receive window even without a fault. A downlink can be late
-    /// because of lost, late or damaged datagrams, refused downlinks, or gateways that have the
-    /// same EUI.
+    /// True if a downlink might miss its receive window even when no fault is active. A downlink
+    /// can miss its window if datagrams are lost, delayed or corrupted, if a gateway rejects it, or
+    /// if gateways share an EUI.
     pub rough: bool,
-    /// True if the scenario always flips bits in some packets, or gives two gateways the same EUI.
+    /// True if nodes might receive corrupted or wrongly attributed datagrams at any time during the
+    /// run. Random bit flips can corrupt a datagram, and two gateways that share an EUI can be
+    /// mistaken for each other.
     pub doubtful: bool,
-    /// Time after the end of a fault during which nodes are still allowed to miss receive windows.
+    /// The grace period after a fault ends, during which nodes are allowed to miss receive windows.
     pub calm: Duration,
-    /// Time after which the leader cleans a member that is away; 0 if it cleans no member.
+    /// How long a member is allowed to be unreachable before the cluster stops waiting for it. When
+    /// this timeout expires, the leader gives up on the member and sets its status to `cleaned`. A
+    /// value of 0 means that the cluster waits forever.
     pub autoclean: Duration,
-    /// Number of members that are never cleaned.
+    /// The leader gives up on an unreachable member only if at least this many members would
+    /// remain.
     pub min_members: usize,
 }
 
-/// What the replicated log permits at the end of a simulation: frame counters, joins and uplinks.
+/// A summary of the Raft log at the end of a simulation. The summary lists the downlink frame
+/// counters that the cluster has reserved, and the join-requests and uplinks that it has accepted.
 #[derive(Clone, Debug, Default)]
 pub struct Permits {
-    /// The downlink frame counters that nodes are allowed to use, according to the replicated log.
+    /// The downlink frame counters that the Raft log authorizes nodes to use.
     pub numbers: BTreeSet<(DevEui, DevAddr, u32)>,
-    /// The join-requests that the replicated log records as accepted.
+    /// The join-requests that were accepted, according to the Raft log.
     pub joins: BTreeSet<(JoinEui, DevEui, DevNonce, JoinNonce)>,
-    /// The uplinks that the replicated log records as accepted. The map's key is the
-    /// `deduplicationId` of the uplink's event.
+    /// The uplinks that the replicated log records as accepted. The map is keyed by the
+    /// `deduplicationId` of each uplink's event.
     pub uplinks: BTreeMap<String, Reading>,
 }

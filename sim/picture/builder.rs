@@ -1,29 +1,36 @@
-//! Collects the data for the picture of a simulation, with a limited amount of memory.
+//! Collects the data for a simulation's timeline page, using a bounded amount of memory.
 //!
-//! The simulator calls the functions of the picture builder in this order:
+//! To build the timeline page, the simulator calls the `PictureBuilder` methods in this order:
 //!
-//! 1. Call [`PictureBuilder::lane`] for every participant of the simulation, with the participant's
-//!    name in the trace. Repeated calls with the same name return the same lane. The name shows the
-//!    [`LaneKind`]: `n1` is a node, `gw1` a gateway, `dev4` a device, `app1` and `oper` are
-//!    clients, `world` and `audit` belong to the simulated world.
-//! 2. Call [`PictureBuilder::event`] for each line of the trace, with the kind of the event.
-//! 3. Call [`PictureBuilder::arrow`] when a frame or message is sent. Call
-//!    [`PictureBuilder::settle`] when the frame or message arrives, is accepted or refused, or is
-//!    lost. If `settle` is never called for an arrow, the arrow keeps [`Verdict::Info`] and has no
-//!    end.
-//! 4. Call [`PictureBuilder::span`] when a fault or a phase begins, or when a node becomes leader.
-//!    Call [`PictureBuilder::span_ends`] when the fault, the phase or the leadership ends. Without
-//!    a call of `span_ends`, the span lasts until the end of the simulation.
-//! 5. Call [`PictureBuilder::violation`] for each violation. Also call [`PictureBuilder::event`]
-//!    for the violation's line in the trace.
-//! 6. Call [`PictureBuilder::finish`] at the end of the simulation, with the data for the header of
-//!    the page. Then call [`Picture::write`].
+//! 1. Call [`PictureBuilder::lane`] for each simulated node, gateway, device or client, passing the
+//!    name that the trace uses. The timeline shows each node, gateway, device or client in its own
+//!    row, called a lane. If the timeline already has a row with the given name, the method returns
+//!    the existing row. The prefix of a participant's name determines which kind of timeline row it
+//!    gets ([`LaneKind`]). For example, `n1` is a node, `gw1` is a gateway and `dev4` is a device.
+//!    The names `app1` and `oper` denote clients, while `world` and `audit` denote parts of the
+//!    simulator itself.
+//! 2. Call [`PictureBuilder::event`] for each line of the trace, passing the kind of event that the
+//!    line describes.
+//! 3. Call [`PictureBuilder::arrow`] when a frame or message is sent, to draw it as an arrow on the
+//!    timeline. Later, call [`PictureBuilder::settle`] to record the message's outcome: arrived,
+//!    accepted, rejected or lost. If `settle` is never called for a message, the message's status
+//!    remains [`Verdict::Info`] and no arrival time is shown.
+//! 4. Call [`PictureBuilder::span`] to begin a time interval on the timeline. Intervals show the
+//!    duration of faults, simulation phases and leadership terms. When the time interval is over,
+//!    call [`PictureBuilder::span_ends`] to record its end time. If `span_ends` is never called,
+//!    the time interval lasts until the end of the simulation.
+//! 5. Call [`PictureBuilder::violation`] for each invariant violation. Also call
+//!    [`PictureBuilder::event`] for the trace line that reports the violation.
+//! 6. Call [`PictureBuilder::finish`] at the end of the simulation, passing the data for the page
+//!    header. Then call [`Picture::write`].
 //!
-//! The picture builder does not influence the simulation: it uses no random number and no clock,
-//! and returns no error. The picture builder stores only a limited number of events, arrows, spans
-//! and violations. If there are too many events or arrows, the builder drops those that are far
-//! from any fault (see `thin.rs`). If there are too many spans or violations, the builder drops the
-//! latest ones. The page shows how many events, arrows, spans and violations are missing.
+//! `PictureBuilder` cannot influence the simulation, because it uses no randomness, reads no clock
+//! and never returns an error. `PictureBuilder` stores only a limited number of trace events,
+//! messages, time intervals and violations. If there are too many trace events or messages,
+//! `PictureBuilder` discards those that are far in time from any fault (see `thin.rs`).
+//! `PictureBuilder` keeps the first `SPANS_MAX` time intervals and the first `VIOLATIONS_MAX`
+//! violations, and discards the rest. The timeline page reports how many trace events, messages,
+//! time intervals and violations were discarded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,30 +42,38 @@ use super::model::{
 use super::thin::{Landmarks, Moment, Sample};
 use super::{Later, Picture};
 
-/// Maximum number of events on a page. The picture builder stores up to twice as many events during
-/// the simulation.
+/// The maximum number of trace events on a timeline page. While the simulation is running, up to
+/// twice `EVENTS_MAX` events are held in memory.
 pub const EVENTS_MAX: usize = 50_000;
-/// Maximum number of arrows on a page. The picture builder stores up to twice as many arrows during
-/// the simulation.
+/// The maximum number of arrows on a timeline page. Each arrow represents a frame or a message.
+/// While the simulation is running, up to twice `ARROWS_MAX` messages are held in memory.
 pub const ARROWS_MAX: usize = 50_000;
-/// Maximum number of lanes, which are the rows of the page. If there are more participants, the
-/// additional ones share the last lane.
+/// The maximum number of rows (lanes) on a timeline page. Each node, gateway, device or client
+/// normally gets its own timeline row. If a simulation has more participants than `LANES_MAX`, the
+/// excess participants are all drawn in the last row.
 pub const LANES_MAX: u16 = 500;
-/// Maximum number of participants whose names the picture builder remembers. The builder remembers
-/// more names than lanes, because several participants can share the last lane.
+/// The maximum number of distinct names (of nodes, gateways, devices and so on) that
+/// `PictureBuilder` remembers. If the timeline has too few rows for all participants, the excess
+/// participants are drawn together in the last row. The names are needed to count how many
+/// participants have to share the timeline's last row.
 const NAMES_MAX: usize = 10_000;
-/// Maximum number of spans on a page. The page shows only the number of further spans.
+/// The maximum number of time intervals on a timeline page. An interval shows, for example, how
+/// long a fault lasted. Any further intervals are counted but not drawn.
 pub const SPANS_MAX: usize = 2_000;
-/// Maximum number of violations on a page. The page shows only the number of further violations.
+/// The maximum number of invariant violations that a timeline page shows. Any further violations
+/// are counted but not shown.
 pub const VIOLATIONS_MAX: usize = 200;
-/// Maximum number of lanes that one span or one violation can affect.
+/// The maximum number of timeline rows that a single time interval or invariant violation can
+/// cover. Each affected participant has one row.
 const NAMED_MAX: usize = 64;
 
-/// Identifies an arrow in calls of [`PictureBuilder::settle`].
+/// Identifies a frame or message that is drawn as an arrow. Pass this ID to
+/// [`PictureBuilder::settle`] to record the message's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ArrowId(u64);
 
-/// Identifies a span in calls of [`PictureBuilder::span_ends`].
+/// Identifies a time interval, such as the duration of a fault. Pass this ID to
+/// [`PictureBuilder::span_ends`] to record when the interval ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpanId(usize);
 
@@ -78,7 +93,7 @@ impl Moment for Arrow {
     }
 }
 
-/// Collects the data for the picture of one simulation.
+/// Collects the data for the timeline page of one simulation.
 #[derive(Debug)]
 pub struct PictureBuilder {
     lanes: Vec<Lane>,
@@ -98,12 +113,12 @@ impl Default for PictureBuilder {
 }
 
 impl PictureBuilder {
-    /// Creates a picture builder without any data.
+    /// Creates an empty `PictureBuilder`.
     pub fn new() -> Self {
         Self::bounded_by(EVENTS_MAX, ARROWS_MAX)
     }
 
-    /// Creates a picture builder with the given limits for events and arrows.
+    /// Creates a `PictureBuilder` with the given limits on the number of trace events and messages.
     pub(super) fn bounded_by(events_max: usize, arrows_max: usize) -> Self {
         Self {
             lanes: Vec::new(),
@@ -117,11 +132,11 @@ impl PictureBuilder {
         }
     }
 
-    /// Returns the lane with the given name, and creates the lane if it does not exist. The first
-    /// call with a name determines the kind of the lane.
+    /// Returns the timeline row with the given name, creating the row if it does not exist. A row's
+    /// `LaneKind` is set when the row is created, and later calls do not change it.
     ///
-    /// The page sorts lanes by kind, then by name. Numbers in names are compared as numbers, so the
-    /// page shows `dev2` above `dev10`.
+    /// The timeline page sorts its rows by `LaneKind`, then by name. Numbers within names are
+    /// compared numerically, so the page shows `dev2` above `dev10`.
     pub fn lane(&mut self, name: &str, kind: LaneKind) -> LaneId {
         if let Some(known) = self.by_name.get(name) {
             return *known;
@@ -140,7 +155,8 @@ impl PictureBuilder {
         LaneId(id)
     }
 
-    /// Adds an event for one line of the trace. Later calls must not have an earlier time.
+    /// Adds one line of the trace to the timeline as an event. Events must be added in
+    /// chronological order.
     pub fn event(&mut self, at: Duration, lane: LaneId, kind: EventKind, text: &str) {
         self.reaches(at);
         if self.events.is_full() {
@@ -150,7 +166,7 @@ impl PictureBuilder {
         self.events.push(Event { at, lane, kind, text: bounded(text) });
     }
 
-    /// Adds an arrow for a frame or message that is being sent.
+    /// Adds an arrow to the timeline to represent a frame or message that is being sent.
     pub fn arrow(&mut self, arrow: Arrow) -> ArrowId {
         self.reaches(arrow.sent_at);
         self.reaches(arrow.arrived_at.unwrap_or_default());
@@ -162,13 +178,13 @@ impl PictureBuilder {
         ArrowId(self.arrows.push(Arrow { label, detail, ..arrow }))
     }
 
-    /// Records the result of sending the frame or message of an arrow. A later call for the same
-    /// arrow replaces the earlier result.
+    /// Records the outcome of a frame or message that was previously added to the timeline. Calling
+    /// this method again for the same message overwrites the previous outcome.
     ///
-    /// * `arrived_at`: when the frame or message arrived. If the time is `None`, the arrow keeps
-    ///   its earlier arrival time.
-    /// * `detail`: further details of the frame or message. If `detail` is empty, the arrow keeps
-    ///   its earlier details.
+    /// * `arrived_at`: when the frame or message arrived. If `arrived_at` is `None`, any previously
+    ///   recorded arrival time is left unchanged.
+    /// * `detail`: additional information about the frame or message. If `detail` is empty, any
+    ///   previously recorded details are left unchanged.
     pub fn settle(
         &mut self,
         id: ArrowId,
@@ -185,11 +201,12 @@ impl PictureBuilder {
         }
     }
 
-    /// Adds a span: a state that lasts for a while, such as a fault.
+    /// Adds a time interval (a span) to the timeline. An interval shows how long something lasted,
+    /// for example a network partition.
     ///
-    /// * `lanes`: the lanes that the span affects; an empty list means all lanes. For a cut link,
-    ///   pass the sending end first, then the receiving end.
-    /// * `label`: further details, for example "n1 cannot reach gw2".
+    /// * `lanes`: the timeline rows that the time interval applies to. An empty list means all
+    ///   rows. For a blocked network link, list the sender first and the receiver second.
+    /// * `label`: additional information to display, for example "n1 cannot reach gw2".
     pub fn span(
         &mut self,
         from: Duration,
@@ -208,7 +225,7 @@ impl PictureBuilder {
         id
     }
 
-    /// Sets the end of a span.
+    /// Sets the end time of an interval on the timeline.
     pub fn span_ends(&mut self, id: SpanId, at: Duration) {
         self.reaches(at);
         if let Some(span) = self.spans.get_mut(id.0) {
@@ -219,8 +236,10 @@ impl PictureBuilder {
     /// Adds a violation of an invariant.
     ///
     /// * `checker`: the name of the violated invariant, for example "S7".
-    /// * `lanes`: the lanes that the violation affects; an empty list means the whole simulation.
-    /// * `text`: description of the violation, with the facts that contradict each other.
+    /// * `lanes`: the timeline rows that the violation applies to. An empty list means that the
+    ///   violation applies to the whole simulation.
+    /// * `text`: a description of the violation, including the observations that contradict each
+    ///   other.
     pub fn violation(&mut self, at: Duration, checker: &str, lanes: &[LaneId], text: &str) {
         self.reaches(at);
         if self.violations.len() >= VIOLATIONS_MAX {
@@ -232,7 +251,7 @@ impl PictureBuilder {
         self.violations.push(Violation { at, checker, lanes, text });
     }
 
-    /// Returns the finished picture, with its lanes in the order in which the page shows them.
+    /// Returns the finished timeline, with its rows sorted in display order.
     pub fn finish(mut self, header: Header) -> Picture {
         self.reaches(header.lasted);
         let landmarks = self.landmarks();

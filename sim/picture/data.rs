@@ -1,9 +1,11 @@
-//! Writes the data of the picture in the format that the page's script reads.
+//! Serializes a simulation's timeline into the format that the HTML page's JavaScript expects.
 //!
-//! The data of the picture is one JSON object. The object stores events and arrows as columns, enum
-//! values as positions in lists of names, lanes as row numbers, and times in nanoseconds. The HTML
-//! page contains the JSON text in a script element. The formatter [`Harmless`] therefore escapes
-//! all characters that could end the script element, begin a comment or break a line.
+//! The timeline data is a single JSON object. In the JSON, trace events and messages are stored in
+//! columnar form, with one array per field. Enum values are encoded as indexes into lists of names.
+//! Participants are identified by their row on the timeline, and times are in nanoseconds. The JSON
+//! is embedded in a `<script>` element of the HTML page. The [`Harmless`] formatter escapes `<`,
+//! `>`, `&` and the Unicode line and paragraph separators, so that a string in the JSON cannot
+//! break the surrounding HTML.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -15,7 +17,9 @@ use super::model::{EventKind, LaneKind, SpanKind, Verdict};
 use super::thin::Stretch;
 use super::{Arrow, Event, LaneId, Picture};
 
-/// Writes JSON in which no character can end a script element, begin a comment or break a line.
+/// A JSON formatter whose output is safe to embed in an HTML `<script>` element. The formatter
+/// escapes every character that could close the `<script>` element, open an HTML comment or break a
+/// line.
 #[derive(Default)]
 struct Harmless(CompactFormatter);
 
@@ -39,19 +43,19 @@ impl Formatter for Harmless {
     }
 }
 
-/// Writes the data of the picture as JSON.
+/// Writes the timeline data as JSON.
 pub(super) fn write(picture: &Picture, out: &mut dyn Write) -> io::Result<()> {
     let mut json = serde_json::Serializer::with_formatter(&mut *out, Harmless::default());
     Data::of(picture).serialize(&mut json).map_err(io::Error::from)
 }
 
-/// Converts a time to nanoseconds. JavaScript can represent nanoseconds exactly for times up to a
-/// hundred days.
+/// Converts a time to nanoseconds. A JavaScript number can represent a nanosecond count exactly for
+/// durations of up to a hundred days.
 fn ns(at: Duration) -> u64 {
     u64::try_from(at.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The JSON object with the data of the picture.
+/// The JSON object that holds the data for a simulation's timeline page.
 #[derive(Serialize)]
 struct Data<'a> {
     end: u64,
@@ -68,12 +72,16 @@ struct Data<'a> {
     thinned_arrows: Vec<StretchRow>,
 }
 
-/// The JSON data of a span: start, end (null if the span has no end), kind, lanes, label.
+/// The JSON form of a time interval, such as the duration of a fault. The tuple holds the start
+/// time, the end time, the kind, the timeline rows and the label. The end time is null if the
+/// interval never ended.
 type SpanRow<'a> = (u64, Option<u64>, usize, Vec<u16>, &'a str);
-/// The JSON data of a violation: time, checker, lanes, text.
+/// The JSON form of a violation: its time, the invariant's name, the affected timeline rows and the
+/// description.
 type ViolationRow<'a> = (u64, &'a str, Vec<u16>, &'a str);
-/// The JSON data of a gap in the events or arrows: start, end, number of events or arrows that are
-/// left out.
+/// Describes a part of the timeline where some trace events or messages were omitted. The tuple is
+/// serialized as JSON. The three elements are the start time, the end time and the number of
+/// omitted items.
 type StretchRow = (u64, u64, u64);
 
 #[derive(Serialize)]
@@ -140,8 +148,8 @@ fn stretches(all: &[Stretch]) -> Vec<StretchRow> {
 impl<'a> Events<'a> {
     fn of(picture: &'a Picture) -> Self {
         let mut all: Vec<&Event> = picture.events.kept().iter().map(|kept| &kept.item).collect();
-        // The page's script needs the events in the order of time, because it uses a binary search.
-        // Events with the same time keep the order in which the simulator added them.
+        // The page's JavaScript uses binary search, so the events must be sorted by time. Events
+        // with the same timestamp stay in the order in which the simulator added them.
         all.sort_by_key(|event| event.at);
         Self {
             at: all.iter().map(|event| ns(event.at)).collect(),

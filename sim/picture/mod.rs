@@ -1,13 +1,13 @@
-//! Draws a simulation as one HTML page that needs only a browser.
+//! Renders a simulation as a timeline on a single, self-contained HTML page.
 //!
-//! The type [`PictureBuilder`] collects the data of the page during a simulation. The comments in
-//! `builder.rs` explain in which order to call the functions of this type. The function
-//! [`Picture::write`] writes the HTML page. The folder `page/` contains the HTML template
-//! (`picture.html`), the style sheet and the script of the page. The page needs no build step and
-//! no library, and its content security policy forbids every network request. The page contains the
-//! data of the simulation as JSON and as tables.
+//! [`PictureBuilder`] collects the data for the timeline page while the simulation runs. The
+//! comments in `builder.rs` explain the order in which to call the `PictureBuilder` methods. The
+//! function [`Picture::write`] writes the HTML page. The `page/` folder contains the page's HTML
+//! template (`picture.html`), style sheet and JavaScript. The page needs no build step or external
+//! library, and its content security policy blocks all network requests. The page contains the
+//! simulation's data both as JSON and as HTML tables.
 //!
-//! When a browser opens the page, the timeline shows the first violation. The key `?` opens a list
+//! When a browser opens the page, the timeline shows the first violation. Pressing `?` opens a list
 //! of the page's keyboard shortcuts.
 
 mod builder;
@@ -33,7 +33,7 @@ pub use model::{
 use model::{Event, Lane, Span, Violation};
 use thin::Sample;
 
-/// Counts the lanes, spans and violations that the page does not show because of its limits.
+/// Counts the rows, time intervals and violations that did not fit on the HTML timeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Later {
     lanes: u64,
@@ -41,37 +41,37 @@ struct Later {
     violations: u64,
 }
 
-/// The finished picture of a simulation.
+/// The finished timeline of a simulation.
 #[derive(Debug)]
 pub struct Picture {
     header: Header,
-    /// The lanes in the order in which the page shows them. A lane is the row of one participant,
-    /// such as a node.
+    /// The timeline's rows, in display order. Each row (lane) of the timeline represents one
+    /// participant in the simulation, such as a node.
     lanes: Vec<Lane>,
-    /// The position of each [`LaneId`] in `lanes`.
+    /// The position of each timeline row in the `lanes` vector, indexed by [`LaneId`].
     rows: Vec<u16>,
     events: Sample<Event>,
     arrows: Sample<Arrow>,
-    /// The spans, sorted by their start times. A span is a state that lasts for a while, such as a
-    /// fault.
+    /// The time intervals on the timeline, sorted by start time. Each time interval (span)
+    /// represents a state that lasts for a while, such as a fault.
     spans: Vec<Span>,
-    /// The violations of invariants, sorted by time.
+    /// The invariant violations, sorted by time.
     violations: Vec<Violation>,
     later: Later,
     end: Duration,
 }
 
 impl Picture {
-    /// Writes the picture as an HTML page. The page has a size of a few megabytes at most.
+    /// Writes the timeline as an HTML page. The page is at most a few megabytes in size.
     ///
-    /// The function always writes the same bytes for the same picture.
+    /// The output is deterministic: the same timeline always produces the same bytes.
     ///
-    /// Errors: the function cannot write to `out`.
+    /// Errors: writing to `out` fails.
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         page::write(self, out)
     }
 
-    /// Returns the row in which the page shows a lane, counted from the top.
+    /// Returns the row in which `lane` is drawn on the HTML page, counted from the top.
     fn row(&self, lane: LaneId) -> u16 {
         self.rows.get(usize::from(lane.0)).copied().unwrap_or_default()
     }

@@ -1,17 +1,18 @@
-//! Defines the parts of a simulation's picture: lanes, events, arrows, spans, violations and the
-//! header of the page.
+//! Defines the data model of the HTML timeline that visualizes a simulation. The timeline has a
+//! header, and one row ("lane") for each participant, such as a node or a device. The rows show
+//! events, time spans and invariant violations. Messages are drawn as arrows between rows.
 //!
-//! All times in the picture are simulated times since the start of the simulation. All texts are
-//! plain text on one line, and are never treated as HTML. The picture builder shortens each text to
-//! [`TEXT_LEN_MAX`] bytes.
+//! All times in the timeline are simulated times, measured from the beginning of the simulation.
+//! Every string in the timeline is a single line of plain text, and is never interpreted as HTML.
+//! `PictureBuilder` truncates each string to [`TEXT_LEN_MAX`] bytes.
 
 use std::time::Duration;
 
-/// Maximum length of a text in a lane, an event, an arrow, a span or a violation, in bytes.
+/// Maximum length in bytes of a name, label or description in the HTML timeline.
 pub const TEXT_LEN_MAX: usize = 600;
 
-/// Declares an enum whose values are also known to the script of the HTML page, by number and by
-/// name.
+/// Declares an enum for use in both Rust and JavaScript. The page's JavaScript refers to the
+/// variants by index and by name.
 macro_rules! vocabulary {
     ($(#[$outer:meta])* $name:ident { $($(#[$inner:meta])* $value:ident = $key:literal,)+ }) => {
         $(#[$outer])*
@@ -19,10 +20,11 @@ macro_rules! vocabulary {
         pub enum $name { $($(#[$inner])* $value,)+ }
 
         impl $name {
-            /// All values of this enum, in the order of the numbers that the page's script uses.
+            /// All variants of this enum. The page's JavaScript identifies a variant by its index
+            /// in this list.
             pub const ALL: &[Self] = &[$(Self::$value,)+];
 
-            /// Returns the name that the page's style sheet and script use for this value.
+            /// Returns the name of this variant in the CSS and JavaScript of the HTML page.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$value => $key,)+ }
             }
@@ -31,12 +33,12 @@ macro_rules! vocabulary {
 }
 
 vocabulary! {
-    /// The kind of a participant in the simulation. The page shows each participant as a row, which
-    /// is called a lane. The lanes are sorted by kind, so that arrows for uplinks point upwards and
-    /// arrows for downlinks point downwards.
+    /// The kind of a participant in the simulation. The HTML timeline shows each participant in its
+    /// own row, called a lane. The rows are sorted so that nodes are above gateways and gateways
+    /// are above devices. This order makes uplink arrows point up and downlink arrows point down.
     LaneKind {
-        /// The simulation itself. Its row in the picture shows the phases of the run and the
-        /// results of the checkers.
+        /// The simulation itself. This row of the HTML timeline shows the phases of the run, such
+        /// as setup, and the results of invariant checks.
         World = "world",
         /// An MQTT client or an operator.
         Client = "client",
@@ -52,12 +54,13 @@ vocabulary! {
 }
 
 vocabulary! {
-    /// The kind of an event, which determines the event's symbol on the page. In a long simulation,
-    /// the page leaves out some events, but prefers the kinds `Fault`, `Unmet` and `Violation`.
+    /// The kind of an event, which determines the event's symbol in the HTML timeline. The timeline
+    /// of a long simulation omits some events, but gives priority to `Fault`, `Unmet` and
+    /// `Violation` events.
     EventKind {
         /// An event that belongs to none of the other kinds.
         Note = "note",
-        /// A device joins: a join-request, a join-accept or an activation.
+        /// A step in a device's activation, such as a join-request or a join-accept.
         Join = "join",
         /// A frame that a device has sent.
         Uplink = "uplink",
@@ -69,13 +72,13 @@ vocabulary! {
         Fsync = "fsync",
         /// An MQTT publication, subscription or connection.
         Mqtt = "mqtt",
-        /// A call of the API.
+        /// A request to the server's API.
         Api = "api",
         /// A Raft election, a new term, or a change of membership.
         Raft = "raft",
         /// A simulated fault begins or ends.
         Fault = "fault",
-        /// Something that the scenario expects has not happened.
+        /// An event that the scenario expects did not happen.
         Unmet = "unmet",
         /// A violation of an invariant.
         Violation = "violation",
@@ -83,35 +86,38 @@ vocabulary! {
 }
 
 vocabulary! {
-    /// The result of sending a frame or message. The result determines how the page draws the arrow
-    /// for the frame or message.
+    /// The result of sending a frame or message. The result determines the style of the message's
+    /// arrow in the HTML timeline.
     Verdict {
-        /// The receiver has accepted the frame. An accepted uplink is in the server's event log.
+        /// The receiver has accepted the frame. For an uplink, "accepted" means that the uplink is
+        /// in the server's event log.
         Accepted = "accepted",
-        /// The frame or message has arrived, and acknowledges an earlier frame or message.
+        /// The message carried an acknowledgement and reached its receiver.
         Acknowledged = "acknowledged",
         /// The frame or message has arrived, but the receiver already had a copy of it.
         Duplicate = "duplicate",
-        /// The receiver has refused the frame or message. The arrow's field `detail` contains the
-        /// reason.
+        /// The message arrived but was rejected. `Arrow::detail` gives the reason for the
+        /// rejection.
         Refused = "refused",
         /// The frame or message arrived too late to be used.
         TooLate = "too-late",
         /// The frame or message never arrived.
         Lost = "lost",
-        /// The receiver has not decided about the message yet, or the message needs no decision. A
-        /// keep-alive, for example, needs no decision.
+        /// A neutral outcome that means neither success nor failure. Purely informational messages,
+        /// such as keep-alives, have this outcome. A message that is still in flight has the
+        /// outcome `Info` until its real outcome is known.
         Info = "info",
-        /// A node keeps the uplink on its disk, and the replicated log has not accepted it.
+        /// The uplink is buffered on a node's disk, and the cluster has not committed it yet.
         Kept = "kept",
-        /// The uplink has waited on a node's disk, and is now in the server's event log.
+        /// The uplink was first buffered on a node's disk, and is now in the server's event log.
         Waited = "waited",
     }
 }
 
 vocabulary! {
-    /// The kind of a span, which is a state that lasts for a while. All kinds except `Leader` and
-    /// `Phase` are faults.
+    /// The kind of a time span in the HTML timeline. Each span is a period with a beginning and an
+    /// end, such as a power outage. All variants describe faults, except for `Leader` (a Raft
+    /// leader's term) and `Phase` (a phase of the simulation).
     SpanKind {
         /// A simulated machine has no power.
         PowerCut = "power-cut",
@@ -121,14 +127,13 @@ vocabulary! {
         Pause = "pause",
         /// A disk is full, slow or failing.
         Disk = "disk",
-        /// A network link is cut, in one or both directions, or several links are cut at the same
-        /// time.
+        /// One or more network links are down, in one or both directions.
         Link = "link",
         /// The wall clock of a machine has jumped, or runs too fast or too slowly.
         Clock = "clock",
         /// A fault of any other kind.
         Fault = "fault",
-        /// A node is the Raft leader.
+        /// The period during which a node is the Raft leader.
         Leader = "leader",
         /// A phase of the simulation: setup, faults, or the time without faults at the end.
         Phase = "phase",
@@ -136,7 +141,7 @@ vocabulary! {
 }
 
 impl SpanKind {
-    /// Returns whether a span of this kind is a fault.
+    /// Returns `true` if this variant represents a fault.
     pub fn is_fault(self) -> bool {
         !matches!(self, Self::Leader | Self::Phase)
     }
@@ -145,27 +150,28 @@ impl SpanKind {
 vocabulary! {
     /// How a simulation ended.
     Outcome {
-        /// No invariant was violated, and every expected event happened.
+        /// No invariant was violated, and all of the scenario's expectations were met.
         Held = "held",
         /// An invariant was violated.
         Violated = "violated",
-        /// No invariant was violated, but an expected event did not happen.
+        /// No invariant was violated, but at least one of the scenario's expectations was not met.
         Unmet = "unmet",
     }
 }
 
-/// Identifies one lane of the picture. A lane is the row of one participant.
+/// Identifies a row ("lane") of the HTML timeline. Each node, gateway or other participant in the
+/// simulation has its own row in the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LaneId(pub(super) u16);
 
-/// A lane: the row of one participant in the picture, such as a node, a gateway or a device.
+/// The timeline row of one participant, such as a node, a gateway or a device.
 #[derive(Clone, Debug)]
 pub(super) struct Lane {
     pub(super) name: String,
     pub(super) kind: LaneKind,
 }
 
-/// An event in the lane of one participant.
+/// A single event in the simulation, drawn as a symbol on the HTML timeline.
 #[derive(Clone, Debug)]
 pub(super) struct Event {
     pub(super) at: Duration,
@@ -174,12 +180,12 @@ pub(super) struct Event {
     pub(super) text: String,
 }
 
-/// An arrow on the page. An arrow shows a frame or message from one participant to another.
+/// A frame or message from one participant to another, drawn as an arrow in the HTML timeline.
 #[derive(Clone, Debug)]
 pub struct Arrow {
-    /// The lane of the participant that sent the frame or message.
+    /// The sender's row in the HTML timeline.
     pub from: LaneId,
-    /// The lane of the participant to which the frame or message was sent.
+    /// The row in the HTML timeline that the arrow points to.
     pub to: LaneId,
     /// When the frame or message was sent.
     pub sent_at: Duration,
@@ -191,18 +197,19 @@ pub struct Arrow {
     /// A short description of the frame or message, for example "up 3 confirmed".
     pub label: String,
     /// Further details of the frame or message, for example the data rate, the port or the reason
-    /// of a refusal.
+    /// for a rejection.
     pub detail: String,
 }
 
-/// A span on the page: a state that lasts for a while, such as a fault.
+/// A time span in the timeline. A span shows how long something lasted, for example a fault.
 #[derive(Clone, Debug)]
 pub(super) struct Span {
     pub(super) from: Duration,
-    /// End of the span; `None` if the span lasts until the end of the simulation.
+    /// The end of the time span, or `None` if the span lasted until the end of the simulation.
     pub(super) to: Option<Duration>,
     pub(super) kind: SpanKind,
-    /// The lanes that the span affects; an empty list means all lanes.
+    /// The nodes, gateways or other participants that this time span applies to. An empty list
+    /// means that the time span applies to the whole simulation.
     pub(super) lanes: Vec<LaneId>,
     pub(super) label: String,
 }
@@ -234,19 +241,19 @@ pub struct Header {
     /// The command that repeats the simulation, for example "cargo sim scenarios/first_light.toml
     /// --seed 7".
     pub replay: String,
-    /// Counters of the simulation, each with its name, for example "accepted" and 49.
+    /// The simulation's counters as name-value pairs, for example `("accepted", 49)`.
     pub counts: Vec<(String, u64)>,
     /// Descriptions of the expected events that did not happen.
     pub unmet: Vec<String>,
-    /// Rare situations that long simulations must reach at least once, and how often each of them
-    /// occurred in this simulation.
+    /// The coverage counters: how often this run hit each tracked edge case. Every tracked edge
+    /// case must occur at least once across the long simulation runs.
     pub marks: Vec<(String, u64)>,
     /// The text of the scenario file.
     pub scenario: String,
 }
 
-/// Returns `text` on one line, shortened to [`TEXT_LEN_MAX`] bytes. A shortened text ends with an
-/// ellipsis.
+/// Returns `text` as a single line, truncated to [`TEXT_LEN_MAX`] bytes. A truncated string ends
+/// with an ellipsis.
 pub(super) fn bounded(text: &str) -> String {
     let one_line = |part: &str| part.replace(['\n', '\r'], " ");
     if text.len() <= TEXT_LEN_MAX {
@@ -265,8 +272,8 @@ mod tests {
         assert_eq!(bounded("up 3\nconfirmed"), "up 3 confirmed");
         let whole = "x".repeat(TEXT_LEN_MAX);
         assert_eq!(bounded(&whole), whole);
-        // The character `€` has three bytes. In some of these texts, the length limit lies between
-        // the bytes of one character.
+        // The character `€` is three bytes long in UTF-8. For some of the test strings, the length
+        // limit falls in the middle of a multi-byte character.
         for before in 0..4 {
             let long = format!("{}{}", "x".repeat(before), "€".repeat(TEXT_LEN_MAX));
             let short = bounded(&long);

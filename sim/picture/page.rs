@@ -1,10 +1,10 @@
-//! Writes the HTML page with the picture of a simulation.
+//! Writes the HTML page that shows a simulation's timeline.
 //!
 //! The file `page/picture.html` is the HTML template of the page. The function [`fill`] replaces
-//! each `{{name}}` in the template by the data of the simulation. The type [`Words`] escapes text
-//! between HTML tags. The page also contains JSON data in which no character can end the script
-//! element (see `data.rs`). The page's content security policy allows only the page's own script,
-//! so the browser blocks any injected script.
+//! each `{{name}}` placeholder in the template with data from the simulation. Text is HTML-escaped
+//! by the [`Words`] type before it is inserted into the page. The page also embeds JSON data, which
+//! is escaped so that it cannot close its `<script>` element (see `data.rs`). The page's content
+//! security policy allows only the page's own script, so the browser blocks any injected script.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -20,7 +20,8 @@ use super::{LaneId, Outcome, Picture, data};
 const FRAME: &str = include_str!("page/picture.html");
 /// The style sheet of the page.
 pub(super) const STYLE: &str = include_str!("page/picture.css");
-/// The script of the page, joined from several files.
+/// The JavaScript code for the timeline page. Several source files are concatenated into one
+/// script.
 pub(super) const SCRIPT: &str = concat!(
     "\"use strict\";\n(() => {\n",
     include_str!("page/data.js"),
@@ -36,7 +37,7 @@ pub(super) const SCRIPT: &str = concat!(
     "})();\n",
 );
 
-/// Writes the HTML template, with each `{{name}}` replaced by the data of the simulation.
+/// Writes the HTML template, replacing each `{{name}}` placeholder with data from the simulation.
 pub(super) fn write(picture: &Picture, out: &mut dyn Write) -> io::Result<()> {
     let mut rest = FRAME;
     while let Some((before, after)) = rest.split_once("{{") {
@@ -87,13 +88,13 @@ fn fill(picture: &Picture, name: &str, out: &mut dyn Write) -> io::Result<()> {
     }
 }
 
-/// Returns the hash with which a content security policy allows exactly one script or style sheet.
+/// Returns the hash of a script or style sheet, in the form that a content security policy expects.
 fn hash(text: &str) -> String {
     format!("sha256-{}", STANDARD.encode(Sha256::digest(text)))
 }
 
-/// A text that is written between HTML tags or within quotes, with all special characters of HTML
-/// escaped.
+/// Formats a string with HTML special characters escaped, so that it is safe to use as element
+/// content or as a quoted attribute value.
 struct Words<'a>(&'a str);
 
 impl fmt::Display for Words<'_> {
@@ -145,7 +146,7 @@ fn outcome_words(picture: &Picture) -> String {
     }
 }
 
-/// Writes names and numbers as entries of an HTML description list (`<dl>`).
+/// Writes each counter's name and value as an entry in an HTML description list (`<dl>`).
 fn numbers(all: &[(String, u64)], out: &mut dyn Write) -> io::Result<()> {
     for (label, number) in all {
         let class = if *number == 0 { " class=\"none\"" } else { "" };
@@ -154,8 +155,9 @@ fn numbers(all: &[(String, u64)], out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes HTML list entries that tell how many events, arrows, lanes, faults and violations the
-/// page does not show.
+/// Writes notices about the data that was omitted to limit the size of the HTML page. The output is
+/// a series of HTML list items. Each kind of omitted data gets its own notice: events, messages,
+/// timeline rows, faults and violations.
 fn left_out(picture: &Picture, out: &mut dyn Write) -> io::Result<()> {
     thinned("events", &picture.events, out)?;
     thinned("arrows", &picture.arrows, out)?;
@@ -186,7 +188,8 @@ fn thinned<T: Moment>(what: &str, sample: &Sample<T>, out: &mut dyn Write) -> io
     )
 }
 
-/// Returns a link that makes the page zoom to a period of the simulation, with a margin.
+/// Returns a URL fragment that zooms the timeline to the given time range. The range is widened on
+/// both sides to show some context.
 fn link(from: f64, to: f64) -> String {
     let around = ((to - from) * 0.5).max(0.5);
     format!("#t={:.6}..{:.6}", (from - around).max(0.0), to + around)
@@ -201,8 +204,8 @@ fn names(picture: &Picture, lanes: &[LaneId]) -> String {
     names.join(", ")
 }
 
-/// Writes the rows of an HTML table with all violations, followed by the expected events that did
-/// not happen.
+/// Writes one HTML table row for each violation. Then writes one row for each of the scenario's
+/// expectations that the run did not meet.
 fn wrongs(picture: &Picture, out: &mut dyn Write) -> io::Result<()> {
     for violation in &picture.violations {
         let at = violation.at.as_secs_f64();

@@ -1,9 +1,10 @@
-//! Generates artificial simulations for the tests of the HTML page. An artificial simulation looks
-//! like a real one, but runs no nodes.
+//! Generates fake simulation results as test data for the HTML timeline. The generated data
+//! resembles the output of a simulation, but no nodes are run to produce it.
 //!
-//! The artificial network is simple: devices join and send uplinks, and gateways receive some of
-//! these frames. One node accepts the first copy of an uplink, sends it to the clients, and
-//! acknowledges a confirmed uplink. A node that is down or paused does not answer.
+//! The test data describes a simple network: devices activate and send uplinks, and gateways
+//! receive some of the frames. Even if several gateways receive an uplink, only one node accepts it
+//! and forwards it to the clients. The node also acknowledges confirmed uplinks. A node that is
+//! down or paused does not respond.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use super::model::{Arrow, EventKind, Header, LaneId, LaneKind, Outcome, SpanKind
 use super::{Picture, PictureBuilder};
 use crate::dice::{Dice, Seed};
 
-/// The settings of an artificial simulation.
+/// Parameters for generating a fake simulation run as test data.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Story {
     pub(super) title: &'static str,
@@ -20,7 +21,7 @@ pub(super) struct Story {
     pub(super) gateways: u32,
     pub(super) devices: u32,
     pub(super) clients: u32,
-    /// Duration of the artificial simulation in seconds.
+    /// Length of the generated run, in seconds.
     pub(super) lasts: u64,
     /// Mean time between two uplinks of a device, in seconds.
     pub(super) uplink_every: u64,
@@ -28,7 +29,7 @@ pub(super) struct Story {
     pub(super) violated: bool,
 }
 
-/// The settings of a small simulation without faults.
+/// Parameters for a small fake simulation without faults.
 pub(super) const QUIET: Story = Story {
     title: "Quiet: one node, nothing goes wrong",
     seed: 3,
@@ -42,7 +43,8 @@ pub(super) const QUIET: Story = Story {
     violated: false,
 };
 
-/// The settings of a simulation with three nodes, every kind of fault, and a violation.
+/// Parameters for a test timeline that shows three nodes, every kind of fault, and an invariant
+/// violation.
 pub(super) const ROUGH: Story = Story {
     title: "Rough weather: power cuts, a full disk, a cut link, and an acknowledged uplink lost",
     seed: 18_446_744_073_709_551_557,
@@ -56,7 +58,8 @@ pub(super) const ROUGH: Story = Story {
     violated: true,
 };
 
-/// The settings of a simulation with many lanes and tens of thousands of events.
+/// Parameters for a test timeline that shows many devices and gateways, and tens of thousands of
+/// events.
 pub(super) const CROWD: Story = Story {
     title: "A crowd: sixty lanes, more than ten thousand events",
     seed: 11,
@@ -70,7 +73,7 @@ pub(super) const CROWD: Story = Story {
     violated: true,
 };
 
-/// The settings of a simulation with more events than the HTML page can show.
+/// Parameters for a test timeline with more events than the HTML page can show.
 pub(super) const FLOOD: Story = Story {
     title: "A flood: more than a page may show",
     seed: 29,
@@ -84,7 +87,8 @@ pub(super) const FLOOD: Story = Story {
     violated: true,
 };
 
-/// Generates an artificial simulation, and returns its picture.
+/// Generates a timeline for tests, filled with made-up events instead of the results of a real
+/// simulation.
 pub(super) fn run(story: Story) -> Picture {
     Telling::new(story, PictureBuilder::new()).told()
 }
@@ -93,8 +97,9 @@ fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// A planned call of the picture builder. The generator first collects all calls, and then makes
-/// them in the order of their times.
+/// A deferred call to a method of `PictureBuilder`. The test data is generated one device at a
+/// time, but must be added to the timeline in chronological order. The generator therefore queues
+/// its calls to `PictureBuilder`, sorts them by time, and only then runs them.
 enum Said {
     Event(LaneId, EventKind, String),
     Arrow(Arrow),
@@ -158,7 +163,8 @@ impl Telling {
         self.said.push((sent_at, Said::Arrow(arrow)));
     }
 
-    /// Returns whether a fault of one of the given kinds affects the lane at the time `at`.
+    /// Returns whether a node or gateway is affected by one of the given kinds of fault at time
+    /// `at`.
     fn suffers(&self, lane: LaneId, at: Duration, kinds: &[SpanKind]) -> bool {
         self.spans.iter().any(|(from, to, kind, lanes, _)| {
             (*from..*to).contains(&at) && kinds.contains(kind) && lanes.contains(&lane)

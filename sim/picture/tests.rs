@@ -1,6 +1,6 @@
-//! Tests the HTML page with the picture of a simulation: its structure, its limits, and its
-//! behaviour in a real browser. The tests also check that malicious texts do not become HTML or
-//! scripts.
+//! Tests the HTML page that visualizes a simulation: the page's structure, size limits and
+//! behaviour in a real browser. The tests also check that malicious strings cannot inject HTML or
+//! JavaScript into the page.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -21,7 +21,7 @@ fn html(picture: &Picture) -> String {
 }
 
 /// Returns the text between the strings `begin` and `end` in the HTML page. Panics if the page does
-/// not contain them.
+/// not contain `begin` followed by `end`.
 fn between<'a>(page: &'a str, begin: &str, end: &str) -> &'a str {
     let from = page.find(begin).unwrap_or_else(|| panic!("no {begin}")) + begin.len();
     let length = page[from..].find(end).unwrap_or_else(|| panic!("no {end}"));
@@ -52,7 +52,8 @@ fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Returns a picture that contains at least one event, one arrow, one span and one violation.
+/// Returns a `PictureBuilder` that holds a little sample data: one event, one message, two faults
+/// and one violation.
 fn small() -> PictureBuilder {
     let mut picture = PictureBuilder::new();
     let dev10 = picture.lane("dev10", LaneKind::Device);
@@ -215,7 +216,8 @@ fn a_flood_is_thinned_around_what_matters() {
     for what in ["events are left out", "arrows are left out"] {
         assert!(page.contains(what), "the page does not say that {what}");
     }
-    // The page must show all events within 2 s of the violation.
+    // Even when the HTML page omits events to save space, it must keep every event that happened
+    // within 2 s of the violation.
     let violated = found["violations"][0][0].as_u64().unwrap();
     for stretch in found["thinned_events"].as_array().unwrap() {
         let (from, to) = (stretch[0].as_u64().unwrap(), stretch[1].as_u64().unwrap());
@@ -274,8 +276,8 @@ fn the_same_run_gives_the_same_page() {
 fn pages_live_in_a_real_browser() {
     let empty = PictureBuilder::new().finish(header("Nothing happened"));
     let rough = html(&run(ROUGH));
-    // The browser must block the altered script because of the content security policy. The program
-    // `check.py` must then report that the script does not run.
+    // Alter the page's script so that its hash no longer matches the content security policy. The
+    // browser must refuse to run the altered script, and `check.py` must detect this.
     let foreign = rough.replacen("\"use strict\";", "\"use strict\"; ", 1);
     let Some((passed, said)) = in_browser(&[("foreign", foreign)]) else { return };
     assert!(!passed && said.contains("the script does not start"), "\n{said}");
@@ -291,8 +293,8 @@ fn pages_live_in_a_real_browser() {
     eprintln!("{said}");
 }
 
-/// Returns whether the HTML pages pass `check.py`, and the output of `check.py`. The result is
-/// `None` if the machine has no browser.
+/// Runs `check.py` on the HTML pages, and returns whether the check passed, together with its
+/// output. The result is `None` if the machine has no browser.
 fn in_browser(pages: &[(&str, String)]) -> Option<(bool, String)> {
     let folder = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/pictures"));
     std::fs::create_dir_all(&folder).unwrap();

@@ -1,45 +1,50 @@
-//! Chooses which events or arrows the page shows if a simulation has too many of them. The page
-//! keeps more events and arrows near faults and violations than elsewhere.
+//! Downsamples the events and messages of a simulation if there are too many for the HTML timeline.
+//! The timeline is most detailed shortly before and after faults and invariant violations.
 //!
-//! A simulation can have a million events, which are too many for a page. The type [`Sample`]
-//! stores all events or arrows until their number is twice the limit for the page. A full sample
-//! drops some of its events or arrows, and keeps the following ones:
+//! A simulation can produce a million events, far too many for one HTML page. Events and messages
+//! are collected in a bounded buffer ([`Sample`]). The buffer can hold twice as many items as the
+//! HTML page can show. Whenever the buffer fills up, at least half of its contents are discarded.
+//! Two rules decide which events are kept:
 //!
-//! 1. The sample keeps events and arrows whose time is close to a landmark. Events and arrows near
-//!    a landmark get [`NEAR_SHARE`] percent of the places in the sample. Landmarks are the start of
-//!    the simulation, the present time, the start and end of each fault, and each violation.
-//!    Distances to violations are divided by eight, so that the sample keeps more events near
-//!    violations.
-//! 2. The sample keeps every second event or arrow that is far from all landmarks. In a longer
-//!    simulation, the sample keeps only every fourth of these events or arrows, then every eighth,
-//!    and so on. The events far from landmarks are therefore spread evenly over the simulation.
+//! 1. No event is discarded if it happens close to an invariant violation, or close to the
+//!    beginning or end of a fault. The code calls these moments "landmarks", and protects a time
+//!    window around each one. The protected windows are made as wide as possible. Together they are
+//!    allowed to fill [`NEAR_SHARE`] percent of the page's capacity. The first and the most recent
+//!    events of the simulation are kept too. A violation's time window is eight times as wide as a
+//!    fault's.
+//! 2. Of the remaining events, only a sample is kept, for example one in two. As the number of
+//!    events grows, the sampling rate is halved repeatedly so that the events still fit on the HTML
+//!    page. The same sampling rate applies to old and recent events.
 
 use std::time::Duration;
 
-/// Share of the sample that is reserved for events or arrows near landmarks, in percent.
+/// The HTML page can show only a limited number of events. Events that happen close to a fault or
+/// violation are allowed to fill this percentage of the page's capacity.
 const NEAR_SHARE: usize = 60;
 
-/// Distances to violations are divided by this factor, so that the sample keeps more events near
-/// violations.
+/// The timeline keeps every event within a time window around each fault or violation. A
+/// violation's time window is wider than a fault's by this factor.
 const VIOLATION_REACH: u32 = 8;
 
-/// Two gaps in the sample count as one gap if fewer than this many events or arrows are between
-/// them.
+/// Discarded events leave gaps in the HTML timeline. Two gaps in the timeline are reported as a
+/// single gap if fewer than this many events lie between them.
 const WHOLE_ENOUGH: usize = 64;
 
-/// An event or arrow that a sample can contain.
+/// A timestamped event or message on the HTML timeline. Items must implement this trait in order to
+/// be downsampled.
 pub(super) trait Moment {
-    /// Returns the time of the event or arrow.
+    /// Returns the simulated time at which the event happened or the message was sent.
     fn at(&self) -> Duration;
 
-    /// Returns whether the event is itself a landmark, for example a fault or a violation.
+    /// Returns `true` if this event should be among the last to be discarded when the timeline is
+    /// too large. The result is `true` for faults, violations and unmet expectations.
     fn is_landmark(&self) -> bool {
         false
     }
 }
 
-/// The landmarks of a simulation: times near which the page keeps more events and arrows than
-/// elsewhere.
+/// The times of faults, violations and other important moments. The HTML timeline keeps the most
+/// detail around these moments.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Landmarks {
     faults: Vec<Duration>,
@@ -47,15 +52,19 @@ pub(super) struct Landmarks {
 }
 
 impl Landmarks {
-    /// Creates the landmarks from the times of faults and violations, in any order. The caller must
-    /// also add the start of the simulation and the present time to `faults`.
+    /// Creates `Landmarks` from the times of the faults and violations. The lists need not be
+    /// sorted. The caller must add two extra timestamps to `faults`: `Duration::ZERO` and the
+    /// current time. The extra timestamps make the timeline show the beginning and end of the
+    /// simulation in full detail.
     pub(super) fn new(mut faults: Vec<Duration>, mut violations: Vec<Duration>) -> Self {
         faults.sort_unstable();
         violations.sort_unstable();
         Self { faults, violations }
     }
 
-    /// Returns the time between `at` and the nearest landmark of the simulation.
+    /// Returns the time between `at` and the nearest fault or violation. The closer an event is to
+    /// a fault or violation, the later it is discarded. Violations matter more than faults, so the
+    /// distance to a violation is divided by `VIOLATION_REACH`.
     fn distance(&self, at: Duration) -> Duration {
         let to_violation = nearest(&self.violations, at) / VIOLATION_REACH;
         nearest(&self.faults, at).min(to_violation)
@@ -70,7 +79,8 @@ fn nearest(sorted: &[Duration], at: Duration) -> Duration {
     after.into_iter().chain(before).min().unwrap_or(Duration::MAX)
 }
 
-/// Returns the smallest power of two that divides at most `max` of the given positions.
+/// Chooses a step size `n` for downsampling. An item is kept if its sequence number is a multiple
+/// of `n`. The step size is the smallest power of two that leaves at most `max` items.
 fn sparse_enough(places: &[(u64, usize)], max: usize) -> u64 {
     let multiples =
         |step: u64| places.iter().filter(|(place, _)| place.is_multiple_of(step)).count();
@@ -78,26 +88,28 @@ fn sparse_enough(places: &[(u64, usize)], max: usize) -> u64 {
     steps.into_iter().find(|step| multiples(*step) <= max).unwrap_or(u64::MAX)
 }
 
-/// An event or arrow, and its position among all events or arrows that were ever added to the
-/// sample.
+/// An event or message in the buffer, with its sequence number. Discarded items leave gaps in the
+/// sequence numbers.
 #[derive(Clone, Debug)]
 pub(super) struct Kept<T> {
     pub(super) place: u64,
     pub(super) item: T,
 }
 
-/// A gap in the sample: a period from which events or arrows were dropped.
+/// A gap in the HTML timeline. Some events or messages in this time range were discarded to keep
+/// the page small.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stretch {
-    /// The time of the last event or arrow before the gap.
+    /// The timestamp of the last event or message before the gap.
     pub(super) from: Duration,
-    /// The time of the first event or arrow after the gap.
+    /// The timestamp of the first event or message after the gap.
     pub(super) to: Duration,
-    /// Number of events or arrows that were dropped in the gap.
+    /// The number of events or messages that were discarded in this time range.
     pub(super) left_out: u64,
 }
 
-/// A sample with a limited number of events or arrows.
+/// A bounded buffer for the events or messages of the HTML timeline. When the buffer fills up, some
+/// of its items must be discarded.
 #[derive(Clone, Debug)]
 pub(super) struct Sample<T> {
     kept: Vec<Kept<T>>,
@@ -106,21 +118,21 @@ pub(super) struct Sample<T> {
 }
 
 impl<T: Moment> Sample<T> {
-    /// Creates a sample from which the page shows at most `max` events or arrows. The sample itself
-    /// can store twice as many events or arrows.
+    /// Creates an empty buffer. The buffer can grow to `2 * max` items, and each call to `thin`
+    /// reduces it to at most `max`.
     pub(super) fn new(max: usize) -> Self {
         assert!(max > 0, "a sample of nothing shows nothing");
         Self { kept: Vec::new(), came: 0, max }
     }
 
-    /// Returns whether the sample is full. If the sample is full, call [`Self::thin`] before you
-    /// add another event or arrow.
+    /// Returns whether the buffer is full. Before adding to a full buffer, the caller must discard
+    /// some items by calling [`Self::thin`].
     pub(super) fn is_full(&self) -> bool {
         self.kept.len() >= 2 * self.max
     }
 
-    /// Adds an event or arrow to the sample, and returns its number. All events or arrows that were
-    /// ever added to the sample are numbered from 0.
+    /// Adds an item to the buffer, and returns the item's sequence number. Sequence numbers start
+    /// at 0 and are never reused.
     pub(super) fn push(&mut self, item: T) -> u64 {
         assert!(!self.is_full(), "a full sample is thinned first");
         let place = self.came;
@@ -129,13 +141,14 @@ impl<T: Moment> Sample<T> {
         place
     }
 
-    /// Returns the event or arrow with the number `place`; `None` if the sample has dropped it.
+    /// Looks up an event or message by its sequence number. Returns `None` if the item was
+    /// discarded to save space.
     pub(super) fn get_mut(&mut self, place: u64) -> Option<&mut T> {
         let found = self.kept.binary_search_by_key(&place, |kept| kept.place).ok()?;
         Some(&mut self.kept[found].item)
     }
 
-    /// Drops events or arrows until the sample contains no more than `max`.
+    /// Discards items until the buffer contains at most `max`.
     pub(super) fn thin(&mut self, landmarks: &Landmarks) {
         if self.kept.len() <= self.max {
             return;
@@ -150,8 +163,8 @@ impl<T: Moment> Sample<T> {
                 false => (landmarks.distance(kept.item.at()), index),
             })
             .collect();
-        // Events with the same distance to a landmark are sorted by their index, so that the same
-        // simulation always gives the same picture.
+        // Items of equal priority are ordered by index, so that the same simulation always produces
+        // the same timeline.
         ranked.select_nth_unstable(near_max);
         let (near, far) = ranked.split_at(near_max);
         let mut stays = vec![false; self.kept.len()];
@@ -169,18 +182,19 @@ impl<T: Moment> Sample<T> {
         assert!(self.kept.len() <= self.max, "thinning leaves what may be shown");
     }
 
-    /// Returns how many events or arrows were ever added to the sample.
+    /// Returns the total number of items ever added, including those that have been discarded.
     pub(super) fn came(&self) -> u64 {
         self.came
     }
 
-    /// Returns the remaining events or arrows, in the order in which they were added.
+    /// Returns the items that are currently in the buffer, in insertion order.
     pub(super) fn kept(&self) -> &[Kept<T>] {
         &self.kept
     }
 
-    /// Returns the gaps in the sample, sorted by time. If two gaps are close together, the result
-    /// contains them as one gap.
+    /// Returns the time ranges from which events or messages were discarded, in chronological
+    /// order. Two time ranges are reported as one if only a few events or messages were kept
+    /// between them.
     pub(super) fn stretches(&self) -> Vec<Stretch> {
         let mut found: Vec<(usize, Stretch)> = Vec::new();
         for (index, pair) in self.kept.windows(2).enumerate() {
@@ -218,8 +232,8 @@ mod tests {
         Duration::from_millis(millis)
     }
 
-    /// Creates a sample from `count` events, one per millisecond. The function thins the sample
-    /// whenever it is full, and at the end.
+    /// Creates a `Sample` and adds `count` events to it, one per millisecond. The events are
+    /// downsampled each time the buffer fills up, and once more at the end.
     fn sampled(count: u64, max: usize, faults: &[u64], violations: &[u64]) -> Sample<At> {
         let mut sample = Sample::new(max);
         let landmarks = |now: u64| {
@@ -257,7 +271,8 @@ mod tests {
         let stretches = sample.stretches();
         let left_out: u64 = stretches.iter().map(|stretch| stretch.left_out).sum();
         assert_eq!(left_out + sample.kept().len() as u64, 100_000);
-        // Far from the landmarks, the remaining events must be spread evenly.
+        // Away from faults and violations, early events must be sampled at the same rate as late
+        // events.
         let within = |from, to| (from..to).filter(|at| there(*at)).count();
         let (early, late) = (within(5_000, 25_000), within(75_000, 95_000));
         assert!(early > 80 && early.abs_diff(late) <= 2, "{early} early, {late} late");

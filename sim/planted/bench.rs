@@ -1,6 +1,6 @@
-//! Contains a test bench that runs one node without a runtime, a disk or a radio. The test bench
-//! simulates the replicated log: it applies each command immediately, or later if a test needs
-//! this.
+//! Contains a test bench that runs one node without a runtime, a disk or a radio. The bench does
+//! not run Raft. By default, it applies each proposed command to the node immediately, but a test
+//! can delay commands.
 //!
 //! The test bench simulates one device and two gateways. The gateways immediately report each
 //! downlink as sent.
@@ -39,7 +39,7 @@ pub(super) const PORT: u8 = 10;
 /// Time from an uplink until both receive windows are over.
 const EXCHANGE: Duration = Duration::from_secs(9);
 
-/// Returns the EUI of the gateway with the number `place`.
+/// Returns the EUI of the simulated gateway with the given index.
 pub(super) fn gateway(place: u8) -> GatewayEui {
     GatewayEui::from_be_bytes([0xAA, 0x55, 0x5A, 0, 0, 0, 0, place + 1])
 }
@@ -52,21 +52,22 @@ fn hex(key: &Key) -> String {
     key.expose().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The test bench with its node.
+/// A test bench that drives a single node.
 pub(super) struct Bench {
     pub(super) node: Node,
     at: Instant,
-    /// Time by which the test has set the node's wall clock forward.
+    /// The offset that the test has added to the node's wall clock.
     pub(super) ahead: Duration,
     index: u64,
     calls: u64,
-    /// True if the test bench must not apply new commands before the next call of `release`.
+    /// If true, the test bench queues the node's proposals instead of committing them. The test
+    /// calls `release` to commit the queued proposals.
     pub(super) hold: bool,
     held: Vec<Proposal>,
     /// Every command that the node has proposed to the replicated log.
     pub(super) proposed: Vec<Command>,
     pub(super) rows: Vec<EventRow>,
-    /// True if the simulated gateways must send no TX_ACK.
+    /// If set, the simulated gateways do not send TX_ACK.
     pub(super) silent: bool,
     /// The downlinks that the node has sent to the simulated gateways.
     pub(super) handed: Vec<Txpk>,
@@ -74,12 +75,13 @@ pub(super) struct Bench {
     clients: BTreeMap<StreamId, Client>,
     /// The MQTT messages that the simulated clients have received.
     pub(super) messages: Vec<Publish>,
-    /// True after the node has reported that its process may end.
+    /// True if the node has reported that its graceful shutdown is complete, so its process can
+    /// exit.
     pub(super) drained: bool,
 }
 
 impl Bench {
-    /// Creates a test bench whose node knows one application, one device and two gateways.
+    /// Creates a test bench whose node has one application, one device and two gateways registered.
     pub(super) fn new() -> Self {
         let mut bench = Self {
             node: Node::new(config(), 1, [3; 32]),
@@ -165,8 +167,8 @@ impl Bench {
         self.at = end;
     }
 
-    /// Calls an operation of the API. Returns the node's answer; `None` if the node does not answer
-    /// immediately.
+    /// Calls an operation of the API. Returns the node's response, or `None` if the node does not
+    /// respond immediately.
     pub(super) fn call(&mut self, operation: Operation) -> Option<Result<Outcome, ApiError>> {
         self.calls += 1;
         let call = CallId(self.calls);
@@ -174,12 +176,13 @@ impl Bench {
         self.answers.remove(&call)
     }
 
-    /// Calls an operation of the API that must succeed immediately, and returns the result.
+    /// Calls an API operation and returns its result. Panics if the operation fails or the node
+    /// does not respond immediately.
     pub(super) fn ok(&mut self, operation: Operation) -> Outcome {
         self.call(operation).expect("answered at once").expect("answered well")
     }
 
-    /// Asks the node to queue a downlink for the device. Returns whether the node has answered
+    /// Asks the node to queue a downlink for the device. Returns whether the node responded
     /// immediately.
     pub(super) fn enqueue(&mut self, data: &str, confirmed: bool) -> bool {
         let item = wire::QueueItem {
@@ -192,8 +195,8 @@ impl Bench {
         self.call(Operation::Enqueue { item, flush: false }).is_some()
     }
 
-    /// Simulates that the gateway with the number `place` receives a frame and sends it to the
-    /// node.
+    /// Makes a simulated gateway receive a frame and forward it to the node. The `place` argument
+    /// is the gateway's index.
     pub(super) fn hear(&mut self, place: u8, frame: &[u8]) {
         let head = Head { version: Version::V2, token: 1, gateway: gateway(place) };
         let rxpk = Rxpk {
@@ -216,13 +219,13 @@ impl Bench {
         }
     }
 
-    /// Returns the value of the microsecond counter of the gateway with the number `place`.
+    /// Returns the microsecond counter of the simulated gateway with the given index.
     fn counter(&self, place: u8) -> u32 {
         let micros = u32::try_from(self.at.since(Instant::ZERO).as_micros());
         micros.expect("no bench lives for an hour") + 1_000_000 * u32::from(place)
     }
 
-    /// Passes a datagram from the gateway with the number `place` to the node.
+    /// Delivers a datagram to the node from the simulated gateway with the given index.
     pub(super) fn datagram(&mut self, place: u8, bytes: Vec<u8>) {
         let (from, bytes) = (address(place), Bytes::from(bytes));
         self.handle(Input::Datagram { listener: 0, from, bytes });
@@ -235,8 +238,8 @@ impl Bench {
         self.wait(EXCHANGE);
     }
 
-    /// Simulates a join-request of the device. The gateways with the numbers `0..heard` receive the
-    /// join-request.
+    /// Simulates a join-request from the device. The `heard` argument specifies how many gateways
+    /// receive the join-request.
     pub(super) fn join(&mut self, nonce: u16, heard: u8) {
         let (join_eui, dev_eui, dev_nonce) = (JOIN_EUI, DEVICE, DevNonce(nonce));
         let request = JoinRequest { join_eui, dev_eui, dev_nonce }.encode(&Aes::new(&APP_KEY));
@@ -246,8 +249,8 @@ impl Bench {
         self.wait(EXCHANGE);
     }
 
-    /// Applies all commands that the test bench has held back. From now on, the test bench applies
-    /// new commands immediately.
+    /// Commits and applies all commands that were queued while the `hold` flag was set. After this
+    /// call, new proposals are committed immediately again.
     pub(super) fn release(&mut self) {
         self.hold = false;
         for proposal in std::mem::take(&mut self.held) {
@@ -294,7 +297,7 @@ impl Bench {
         stream
     }
 
-    /// Performs an action of a simulated MQTT client.
+    /// Runs the closure `act` on a simulated MQTT client.
     pub(super) fn with(&mut self, stream: StreamId, act: impl FnOnce(Instant, &mut Client)) {
         act(self.at, self.clients.get_mut(&stream).expect("it has connected"));
         self.settle();
@@ -398,7 +401,7 @@ pub(super) fn device() -> wire::Device {
     }
 }
 
-/// Returns the bytes of an uplink of the device.
+/// Builds and encodes an uplink from the test device.
 pub(super) fn data_frame(f_cnt: u32, confirmed: bool, ack: bool) -> Vec<u8> {
     let message = DataMessage {
         direction: Direction::Up,
@@ -413,7 +416,7 @@ pub(super) fn data_frame(f_cnt: u32, confirmed: bool, ack: bool) -> Vec<u8> {
     message.encode_1_0(&Aes::new(&NWK_S_KEY), &Aes::new(&APP_S_KEY)).expect("a short frame")
 }
 
-/// Decodes the bytes of a data frame. Panics if the bytes are no data frame.
+/// Decodes the bytes of a data frame. Panics if the bytes are not a data frame.
 pub(super) fn data(bytes: &[u8]) -> DataFrame<'_> {
     match Frame::parse(bytes) {
         Ok(Frame::Data(frame)) => frame,

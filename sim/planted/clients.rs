@@ -1,4 +1,5 @@
-//! Tests the planted bugs that concern the sessions, queues and retained messages of MQTT clients.
+//! Checks that each deliberately planted bug in the MQTT broker has its intended effect. These bugs
+//! affect client sessions, message queues and retained messages.
 
 use bytes::Bytes;
 use mqtt::{ClientConfig, Qos, Session, SessionLimits, TopicName, Version};
@@ -35,7 +36,7 @@ fn publish(payload: &'static str, retain: bool) -> mqtt::Publish {
     mqtt::Publish { retain, ..mqtt::Publish::new(topic, Bytes::from_static(payload.as_bytes())) }
 }
 
-/// Returns the state of a node that stores an event for a disconnected MQTT client.
+/// Queues one event for a disconnected MQTT client, and returns the resulting replicated state.
 fn with_a_waiting_event() -> State {
     let mut bench = Bench::new();
     let account = account(&mut bench);
@@ -61,8 +62,9 @@ fn a_start_forgets_what_waits() {
             client.subscribe(at, &[("application/#", Qos::AtLeastOnce)]).unwrap();
         });
         bench.activate(0);
-        // The client acknowledges the event. The test copies the state of the node before the
-        // replicated log contains this acknowledgement.
+        // An event stays in the MQTT client's queue until the client's acknowledgement is
+        // committed. Copy the node's state before the acknowledgement removes the uplink event from
+        // the client's queue.
         bench.hear(0, &data_frame(0, false, false));
         bench.wait(clock::Duration::from_millis(210));
         let mut state = bench.node.state().clone();

@@ -1,4 +1,5 @@
-//! Tests the planted bugs with which a node ignores errors of its disk.
+//! Tests the deliberate bugs that the simulator can enable in a node's storage code. Each test
+//! enables one bug, and confirms that the node then ignores a disk error.
 
 use bytes::Bytes;
 use host::storage::{Batch, Database, Op, StorageError};
@@ -13,8 +14,8 @@ fn put(index: u64) -> Batch {
     Batch::new().with(Op::PutLog { after, index, record })
 }
 
-/// Calls the function `look` with a simulated disk. The function runs in the simulator's runtime,
-/// because a simulated disk needs simulated time.
+/// Calls the closure `look` with a simulated disk. The closure runs in the simulator's runtime,
+/// because the disk reads the runtime's simulated clock.
 fn on_a_disk<T>(look: impl Fn(Disk) -> T) -> T {
     machine_room(1).block_on(async move { look(Disk::new(Seed(1), "n1", Speed::default())) })
 }

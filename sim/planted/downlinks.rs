@@ -1,5 +1,5 @@
-//! Tests the planted bugs that concern the frame counters, queues, receive windows and transmission
-//! power of downlinks.
+//! Enables each of the simulator's deliberate downlink bugs, and checks that the node misbehaves as
+//! expected. These bugs affect frame counters, queues, receive windows and transmit power.
 
 use clock::Duration;
 use node::api::Operation;
@@ -52,8 +52,8 @@ fn numbers_come_out_of_order() {
     assert_eq!(both(Bug::CounterOutOfOrder, numbers), (vec![0, 1, 2, 3], vec![1, 0, 3, 2]));
 }
 
-/// Simulates three uplinks of the device. Returns the FPort of each downlink with which the node
-/// answers.
+/// Simulates three uplinks of the device. Returns the FPort of each downlink that the node sends in
+/// response.
 fn ports(bench: &mut Bench, confirmed: bool) -> Vec<Option<u8>> {
     (0..3).for_each(|f_cnt| bench.uplink(f_cnt, confirmed));
     bench.frames().iter().map(|bytes| data(bytes).f_port).collect()

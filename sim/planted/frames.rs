@@ -1,4 +1,5 @@
-//! Tests the planted bugs that concern uplinks, joins and malformed datagrams.
+//! Checks that each deliberately planted bug in frame handling has its intended effect. These bugs
+//! affect uplinks, device activation and malformed datagrams.
 
 use gateway::semtech::{Head, Version};
 use gateway::semtech::{Server, UNREGISTERED_MAX, encode_pull_data};

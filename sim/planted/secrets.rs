@@ -1,4 +1,6 @@
-//! Tests the planted bugs with which a node stores or logs a key unencrypted.
+//! Checks that the simulator's deliberate security bugs really make a node insecure. Each test
+//! enables one deliberate bug, and confirms that the bug really leaks a plaintext key to storage or
+//! to a log.
 
 use std::sync::{Arc, Mutex};
 

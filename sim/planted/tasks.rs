@@ -1,5 +1,5 @@
-//! Tests the planted bug with which a node leaks tasks. A correct node ends all tasks of a
-//! connection when the connection is closed.
+//! Checks that the deliberately planted bug `ConnectionLeak` makes a node leak tasks. A correct
+//! node terminates all of a connection's tasks when the connection closes.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -25,8 +25,8 @@ fn host(name: &str, last: u8) -> (NodeId, IpAddr) {
     (id, address)
 }
 
-/// Returns how many tasks a node has before a client connects, and after the client has
-/// disconnected.
+/// Counts the node's tasks before a client connects and again after the client disconnects. Returns
+/// both counts.
 async fn before_and_after() -> (usize, usize) {
     let net = Net::start();
     let handle = Handle::current();

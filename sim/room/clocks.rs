@@ -1,16 +1,18 @@
 //! Simulates the clocks of each node, with offsets, drifts and jumps. All simulated clocks are
-//! calculated from the virtual time of the run.
+//! derived from the simulator's global clock, whose time is called "virtual time".
 //!
 //! The monotonic clock of a simulated node restarts at each boot, runs at its own rate and never
 //! jumps. The wall clock of a node is its monotonic clock plus an offset, which simulated faults
-//! can change. The deadlines of a node are times on its own monotonic clock. [`Clocks::virtual_at`]
-//! converts such a deadline to virtual time, and assumes that the clock keeps its present rate. A
-//! timer never fires before the node's clock shows the deadline, even if the clock changes while
-//! the timer runs. If the clock becomes faster after a timer was set, the timer fires late.
+//! can change. A node expresses its deadlines in terms of its own monotonic clock.
+//! [`Clocks::virtual_at`] converts a node's deadline to virtual time. The conversion assumes that
+//! the node's clock keeps running at its current rate. A timer never fires before the node's clock
+//! reaches the deadline, even if the clock changes while the timer is pending. If a node's clock
+//! speeds up while a timer is pending, the timer is not rescheduled, so it fires late according to
+//! that clock.
 //!
-//! A simulated fault can freeze both clocks of a node, as happens when a virtual machine is
-//! suspended. After the freeze, the node's wall clock is slow by the length of the freeze. The
-//! caller must pause the node's tasks while the node's clocks are frozen.
+//! A simulated fault can freeze a node's monotonic clock and wall clock, as happens when a virtual
+//! machine is suspended. After a freeze, the node's wall clock lags by the duration of the freeze.
+//! The caller must pause the node's tasks while the node's clocks are frozen.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,15 +27,16 @@ use madsim::time::TimeHandle;
 /// Simulated UTC time at the start of each run: 2026-11-20T00:00:00Z.
 pub const EPOCH_UNIX_SECS: i64 = 1_795_132_800;
 
-/// What a node's monotonic clock shows at the moment of a boot. This start value is not zero, so a
-/// running node never reads the time zero.
+/// The value of a node's monotonic clock at boot. The initial value is nonzero so that a running
+/// node never reads a time of zero.
 const BOOT_ORIGIN: Duration = Duration::from_secs(1);
 
-/// Largest drift of a simulated clock, in parts per million. Real quartz clocks drift far less.
-/// Even with the largest drift, a simulated clock still moves forwards.
+/// Largest drift of a simulated clock, in parts per million. This limit is far above the drift of a
+/// real quartz clock. Even with the largest drift, a simulated clock still moves forwards.
 pub const DRIFT_PPM_MAX: i32 = 500_000;
 
-/// How long a timer on a frozen clock waits before it reads the clock again.
+/// A fault can freeze a node's clock. While the clock is frozen, the node's timers check it at this
+/// interval. The interval is measured on the simulator's own clock, which never freezes.
 const FROZEN_LOOK: Duration = Duration::from_millis(500);
 
 /// Returns the virtual time since the start of the run.
@@ -43,19 +46,20 @@ pub fn virtual_now() -> Duration {
 
 #[derive(Clone, Copy, Debug)]
 struct NodeClock {
-    /// Virtual time at which the node last booted, or at which its clocks last changed their rate.
+    /// The virtual time from which the node's clock readings are calculated. This reference time is
+    /// updated whenever the node boots or its clock changes speed.
     since: Duration,
-    /// What the monotonic clock showed at the virtual time `since`.
+    /// The reading of the node's monotonic clock at the moment recorded in the `since` field.
     monotonic: Duration,
-    /// Virtual time of the node's last boot. The wall clock is calculated from this time, because a
-    /// boot does not restart the wall clock.
+    /// Virtual time of the node's last boot. A boot does not restart the wall clock. The node's
+    /// wall clock reading is the sum of the boot time, the uptime and `offset_micros`.
     boot: Duration,
-    /// Drift of both clocks in parts per million.
+    /// Drift of the node's monotonic clock and wall clock, in parts per million.
     drift_ppm: i32,
-    /// How far the wall clock is ahead of the simulated UTC, in microseconds. This offset does not
-    /// include the drift since the node's last boot.
+    /// How far the wall clock is ahead of the simulated UTC, in microseconds. Any clock drift since
+    /// the node's last boot is not included in `offset_micros`.
     offset_micros: i64,
-    /// Whether both clocks of the node are frozen.
+    /// Whether the node's monotonic clock and wall clock are frozen.
     frozen: bool,
 }
 
@@ -71,8 +75,8 @@ impl NodeClock {
         }
     }
 
-    /// Recalculates the clock so that it counts from the virtual time `at`. The times that the
-    /// clock shows do not change.
+    /// Returns a copy of this clock that calculates its readings from a new starting point, `at`.
+    /// The returned clock shows the same time as the original.
     fn reckoned(self, at: Duration) -> Self {
         Self { since: at, monotonic: self.local(at), ..self }
     }
@@ -92,7 +96,7 @@ impl NodeClock {
 
     fn virtual_at(&self, local: Duration) -> Duration {
         let ahead = local.saturating_sub(self.monotonic).as_nanos() * 1_000_000;
-        // Round up, because a timer must never fire before the node's clock shows the deadline.
+        // Round up, because a timer must never fire before the node's clock reaches the deadline.
         self.since + nanos(ahead.div_ceil(self.rate()))
     }
 
@@ -107,8 +111,8 @@ fn nanos(nanos: u128) -> Duration {
     Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
-/// The simulated clocks of all nodes. When a node dies, madsim notifies this plugin, which restarts
-/// the node's monotonic clock.
+/// The simulated clocks of all nodes. When a node is killed, madsim notifies this plugin, which
+/// resets the node's monotonic clock for the next boot.
 #[derive(Debug)]
 pub struct Clocks {
     time: WorldTime,
@@ -137,8 +141,8 @@ impl Simulator for Clocks {
             let fresh = NodeClock::booted(at);
             *clock = NodeClock {
                 drift_ppm: clock.drift_ppm,
-                // A reboot does not restart the wall clock. The error that the drift has caused so
-                // far becomes a part of the offset.
+                // A reboot must not make the wall clock jump. The new `offset_micros` therefore
+                // includes the drift that has accumulated since the previous boot.
                 offset_micros: clock.wall(at).unix_micros() - fresh.wall(at).unix_micros(),
                 ..fresh
             };
@@ -164,21 +168,21 @@ impl Clocks {
         f(self.lock().entry(id).or_insert_with(|| NodeClock::booted(Duration::ZERO)))
     }
 
-    /// Returns what the node's monotonic clock shows. The monotonic clock restarts at each boot of
-    /// the node.
+    /// Reads the node's monotonic clock. The monotonic clock restarts at each boot of the node.
     pub fn monotonic(&self, id: NodeId) -> Duration {
         let at = self.now();
         self.with(id, |clock| clock.local(at))
     }
 
-    /// Returns what the node's wall clock shows.
+    /// Reads the node's wall clock.
     pub fn wall(&self, id: NodeId) -> WallTime {
         let at = self.now();
         self.with(id, |clock| clock.wall(at))
     }
 
-    /// Returns the virtual time at which the node's monotonic clock will show `local`. If the clock
-    /// is frozen before `local`, returns the virtual time at which the caller must ask again.
+    /// Returns the virtual time at which the node's monotonic clock will reach `local`. If the
+    /// node's clock is frozen, there is no way to predict when it will reach a future time. The
+    /// method then returns the time at which the caller should try again.
     pub fn virtual_at(&self, id: NodeId, local: Duration) -> Duration {
         let at = self.now();
         self.with(id, |clock| match clock.frozen && clock.monotonic < local {
@@ -193,7 +197,7 @@ impl Clocks {
         self.with(id, |clock| clock.offset_micros = clock.offset_micros.saturating_add(micros));
     }
 
-    /// Changes the rate of both clocks of a node from now on.
+    /// Changes the rate of a node's monotonic clock and wall clock from now on.
     ///
     /// * `drift_ppm`: the drift in parts per million, at most [`DRIFT_PPM_MAX`] in either
     ///   direction. A positive drift makes the clocks fast.
@@ -203,14 +207,15 @@ impl Clocks {
         self.with(id, |clock| *clock = NodeClock { drift_ppm, ..clock.reckoned(at) });
     }
 
-    /// Freezes both clocks of a node until [`Self::thaw`] or until the node's next boot.
+    /// Freezes a node's monotonic clock and wall clock until [`Self::thaw`] is called or the node
+    /// reboots.
     pub fn freeze(&self, id: NodeId) {
         let at = self.now();
         self.with(id, |clock| *clock = NodeClock { frozen: true, ..clock.reckoned(at) });
     }
 
-    /// Lets both frozen clocks of a node run again, from the times at which they stopped. The wall
-    /// clock then stays slow by the length of the freeze, until [`Self::jump`] corrects it.
+    /// Unfreezes a node's clocks, which resume from the values at which they stopped. The wall
+    /// clock lags by however long it was frozen, until [`Self::jump`] corrects it.
     pub fn thaw(&self, id: NodeId) {
         let at = self.now();
         self.with(id, |clock| *clock = NodeClock { frozen: false, ..clock.reckoned(at) });

@@ -1,11 +1,13 @@
-//! Provides the random numbers of a run. Each purpose has its own random generator, which is
-//! derived from the seed of the run.
+//! Provides the random numbers of a run. Each part of the simulation has its own random number
+//! generator, derived from the seed of the run.
 //!
-//! A random generator depends only on the seed and on its own name, such as `"net 1>2"`, `"disk
-//! n1"` or `"workload"`. If a fault is removed from a scenario, all other faults therefore get the
-//! same random numbers as before. Each simulated event uses a fixed number of random values. Later
-//! events therefore get the same random values even if a probability changes. [`Dice::chance`] uses
-//! a random value even if its result is certain.
+//! Each generator is identified by a name, such as `"net 1>2"`, `"disk n1"` or `"workload"`. The
+//! output of each random number generator depends only on the generator's name and the run's seed.
+//! Each fault has its own generator, so removing one fault from a scenario does not affect the
+//! random choices for other faults. Each simulated event draws a fixed number of random values,
+//! whatever its outcome. Changing a probability in the scenario does not shift the random sequence,
+//! so later events draw the same values as before. [`Dice::chance`] consumes a random value even if
+//! the probability is 0 or 1.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -33,20 +35,20 @@ impl Seed {
         Self(Handle::current().seed())
     }
 
-    /// Creates the random generator with this name. Each call returns the generator in its initial
-    /// state.
+    /// Creates a random number generator whose output is determined by this seed and `name`. Two
+    /// calls with the same seed and name return generators that produce the same sequence.
     pub fn stream(self, name: &str) -> Dice {
         Dice(ChaCha8Rng::from_seed(self.bytes(name)))
     }
 
-    /// Derives 32 bytes from the seed and a name. These bytes seed a further random generator, such
-    /// as that of a node or a device.
+    /// Hashes the run's seed together with `name` to produce 32 pseudorandom bytes. The result
+    /// serves as the seed for another random number generator, such as a node's or a device's.
     pub fn bytes(self, name: &str) -> [u8; 32] {
         Sha256::new().chain_update(self.0.to_le_bytes()).chain_update(name).finalize().into()
     }
 }
 
-/// A random generator for one purpose.
+/// A random number generator dedicated to one part of the simulation.
 #[derive(Debug)]
 pub struct Dice(ChaCha8Rng);
 
@@ -68,8 +70,8 @@ impl Dice {
         usize::try_from(self.below(len as u64)).expect("below a usize")
     }
 
-    /// Returns true with probability `p`, from 0 to 1. Each call uses one random number, even if
-    /// `p` is 0 or 1.
+    /// Returns true with probability `p`. The probability is a number between 0 and 1. Each call
+    /// uses one random number, even if `p` is 0 or 1.
     pub fn chance(&mut self, p: f64) -> bool {
         // An `f64` represents every integer of up to 53 bits exactly.
         let unit = (self.draw() >> 11) as f64 / (1_u64 << 53) as f64;
@@ -77,7 +79,7 @@ impl Dice {
     }
 
     /// Returns a random duration in `range`, in steps of one nanosecond. If the range is empty, the
-    /// result is its start. Each call uses exactly one random number.
+    /// result is `range.start`. Each call uses exactly one random number.
     pub fn between(&mut self, range: &Range<Duration>) -> Duration {
         let width = range.end.saturating_sub(range.start).as_nanos();
         let width = u64::try_from(width).unwrap_or(u64::MAX).max(1);
@@ -90,8 +92,8 @@ impl Dice {
     }
 }
 
-/// Random generators for the runtimes of the nodes, one for each node. Openraft chooses the
-/// election timeouts of a node with the generator of this node.
+/// The random number generators that the async runtime provides, one per node. Openraft uses these
+/// random numbers to choose election timeouts.
 #[derive(Debug, Default)]
 pub struct RuntimeDice(Mutex<BTreeMap<NodeId, Dice>>);
 
@@ -101,8 +103,8 @@ impl Simulator for RuntimeDice {
     }
 }
 
-/// The random generator of the node whose task is running, as `AsyncRuntime::thread_rng` returns
-/// it.
+/// The random number generator that `AsyncRuntime::thread_rng` returns. Each node has its own
+/// random number generator. This handle uses the generator of the node that called `thread_rng`.
 #[derive(Clone, Debug)]
 pub struct RuntimeRng {
     dice: Arc<RuntimeDice>,

@@ -1,16 +1,18 @@
 //! Simulates the machines of a cluster, with their network, disks and clocks. This crate can also
 //! start a node on a simulated machine.
 //!
-//! * [`runtime`] implements openraft's `AsyncRuntime` with madsim's executor and the simulator's
-//!   own channels;
-//! * [`net`], [`disk`] and [`clocks`] simulate the hardware of the nodes;
-//! * [`dice`] gives each simulated node, disk and link its own random generator, derived from the
-//!   seed of the run;
-//! * [`outside`] connects a node to the simulated hardware through the trait `World`;
-//! * [`running`] starts a simulated node.
+//! * The module [`runtime`] provides the `AsyncRuntime` that openraft needs. It uses madsim's
+//!   executor and the simulator's own channels.
+//! * The modules [`net`], [`disk`] and [`clocks`] simulate the hardware of the nodes.
+//! * The module [`dice`] gives each simulated node, disk and link its own random generator, derived
+//!   from the seed of the run.
+//! * The module [`outside`] implements the `World` trait, which gives a node access to the
+//!   simulated hardware.
+//! * The module [`running`] starts a simulated node.
 //!
-//! A node is generic over the trait `World`. Without this crate, every crate that starts a
-//! simulated node would compile the whole node again.
+//! The node code has a generic type parameter for its I/O layer (the `World` trait). The compiler
+//! generates generic code anew in every crate that uses it with a concrete type. To save compile
+//! time, the simulator instantiates the generic node code only in this crate.
 
 #[cfg(not(madsim))]
 compile_error!("the machine room needs `--cfg madsim`: use `cargo sim` or `cargo sim-test`");
@@ -27,7 +29,8 @@ pub mod net;
 pub mod outside;
 #[cfg(all(madsim, test))]
 mod pace;
-// The tests of this crate start no node, and compile minutes faster without the module `running`.
+// Exclude this module from test builds: the crate's tests never start a node, and the module takes
+// several minutes to compile.
 #[cfg(all(madsim, not(test)))]
 pub mod running;
 #[cfg(madsim)]

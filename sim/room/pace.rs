@@ -1,8 +1,8 @@
 //! Measures how much processor time the simulated network and the simulated disk use.
 //!
 //! Other programs on the machine would distort the measurements. These tests therefore run only on
-//! request: `cargo sim-test pace -- --ignored --nocapture`. Each test also checks that the measured
-//! work was done.
+//! request: `cargo sim-test pace -- --ignored --nocapture`. Each benchmark also asserts its result,
+//! to make sure that the code being timed really ran.
 #![allow(clippy::unwrap_used, reason = "a test, not only its functions")]
 
 use std::net::SocketAddr;
@@ -23,8 +23,8 @@ fn cpu_time() -> Duration {
     Duration::from_nanos(nanos.expect("its first number is nanoseconds"))
 }
 
-/// Runs `work`, which carries out one action `count` times. Prints how many such actions fit into a
-/// second of processor time.
+/// Times the `work` closure. `count` is the number of operations being timed. Prints the
+/// throughput, in operations per second of CPU time.
 fn measure(what: &str, count: u64, work: impl FnOnce()) {
     let start = cpu_time();
     work();
@@ -33,8 +33,8 @@ fn measure(what: &str, count: u64, work: impl FnOnce()) {
     eprintln!("{what}: {count} in {took:?} of processor time, {rate:.0} a second");
 }
 
-/// Lets one simulated host send `per_ms` datagrams each millisecond to a second host. Returns how
-/// many datagrams the second host has received.
+/// Sends `per_ms` datagrams per millisecond from one simulated host to another. Returns the number
+/// of datagrams that were received.
 fn flood(seconds: u64, per_ms: u32) -> u64 {
     machine_room(1).block_on(async move {
         let net = Net::start();
@@ -76,9 +76,8 @@ fn a_flood_of_datagrams() {
 
 const TABLE: redb::TableDefinition<u64, &[u8]> = redb::TableDefinition::new("t");
 
-/// Makes `hundreds` times 100 database commits of `rows` rows, each with an fsync. Cuts the
-/// simulated power once in every 500 commits. Returns the total size of the files on the simulated
-/// disk in bytes.
+/// Performs `100 * hundreds` database commits, each with `rows` rows and an fsync. Simulates a
+/// power cut every 500 commits. Returns the total size of the files on the simulated disk in bytes.
 fn commits(hundreds: u64, rows: u64, payload: usize) -> u64 {
     machine_room(1).block_on(async move {
         let disk = Disk::new(Seed(1), "n1", Speed::default());

@@ -1,5 +1,5 @@
-//! A handle to a running node that has no type parameters. Other crates can use this handle without
-//! compiling the whole node again.
+//! A type-erased handle to a running node. The handle is not generic, so a crate that uses it does
+//! not have to instantiate and compile the node's generic code again.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -36,13 +36,13 @@ impl Running {
         self.0.call(credentials, operation)
     }
 
-    /// Waits until the node has ended by itself, as [`Handle::ended`] does.
+    /// Waits until the node stops on its own. See [`Handle::ended`].
     pub fn ended(&self) -> Soon<'_, Ended> {
         self.0.ended()
     }
 
-    /// Waits until the node has ended by itself, and returns the reason as text, as
-    /// [`Handle::failed`] does.
+    /// Waits until the node stops unexpectedly. Returns the reason as a string (see
+    /// [`Handle::failed`]).
     pub fn failed(&self) -> Soon<'_, String> {
         self.0.failed()
     }
@@ -52,7 +52,7 @@ impl Running {
         self.0.leads()
     }
 
-    /// Stops the node properly, as [`Handle::stop`] does.
+    /// Shuts the node down gracefully, like [`Handle::stop`].
     pub fn stop(&self) -> Soon<'_, ()> {
         self.0.stop()
     }

@@ -1,5 +1,6 @@
-//! Checks the rules of a scenario that the Rust types cannot express. Such rules are the limits of
-//! numbers, the keys that a fault needs, and the names of existing hosts.
+//! Validates a scenario after parsing, to enforce the rules that the Rust types cannot express. The
+//! checks ensure that numbers are in range, that each fault has its required TOML keys, and that
+//! host names refer to existing hosts.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -11,31 +12,33 @@ use crate::fault::{Fault, FaultKind};
 use crate::fault_key::Key;
 use crate::{Lines, Scenario, named};
 
-/// Maximum drift of a simulated clock, in parts per million. Real quartz clocks drift far less.
-/// Even with the maximum drift, a simulated clock still moves forwards.
+/// Maximum drift of a simulated clock, in parts per million. This limit is far above the drift of a
+/// real quartz clock. Even with the maximum drift, a simulated clock still moves forwards.
 const DRIFT_PPM_MAX: u32 = 500_000;
 /// Longest time for which a fault can suspend a node's process.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// Longest delay after which a gateway forwards a frame a second time. The simulator must store
-/// every received frame for this time.
+/// A simulated gateway can forward a frame a second time, after a delay. This constant is the
+/// maximum time between the original frame and its duplicate. The simulator must buffer every
+/// received frame for this long.
 const LATE_MAX: Duration = Duration::from_secs(120);
-/// Maximum number of seeds that a scenario can list.
+/// Maximum number of random seeds that a scenario file can list as regression tests.
 const SEEDS_MAX: usize = 100;
 /// Maximum number of faults in one scenario, and also the maximum number of links.
 const TABLES_MAX: usize = 5_000;
 /// Maximum length of an error message from another crate, in characters.
 const WHY_MAX: usize = 240;
-/// Minimum number of nodes in a scenario in which a node leaves the cluster. The remaining nodes
-/// must be a majority.
+/// Minimum number of nodes in a scenario in which a node leaves the cluster. A cluster with only
+/// two nodes would lose its majority when one of them left.
 const LEAVES_MIN: u32 = 3;
-/// Names for the target of a fault: `any` stands for one random target, and `all` stands for all
-/// targets.
+/// Keywords that select the target of a fault: `any` means one random target, and `all` means every
+/// target.
 const ANY: &str = "any";
 const ALL: &str = "all";
-/// Names for the target of a fault: the node that is the Raft leader when the fault begins, or a
-/// random follower.
+/// Keywords for targeting a node by its Raft role. `leader` selects the node that is the leader
+/// when the fault begins, and `follower` selects a random follower.
 const ROLES: [&str; 2] = ["leader", "follower"];
-/// Name for all nodes in the keys `from` and `to` of a `noise` fault.
+/// A keyword that stands for all nodes. A scenario can use this keyword as the source (`from`) or
+/// destination (`to`) of a `noise` fault, which degrades network links.
 const NODES: &str = "nodes";
 
 pub(crate) fn scenario(
@@ -185,8 +188,9 @@ fn check_fault(scenario: &Scenario, names: &Names, fault: &Fault) -> Result<(), 
     crate::partition::check(fault, shape, scenario.nodes.count)
 }
 
-/// The names of all hosts and devices to which faults and links can refer. These lists are built
-/// only once, because a scenario can have ten thousand devices and thousands of faults.
+/// The names of all hosts and devices in a scenario, used to validate the names in its `[[fault]]`
+/// and `[[link]]` tables. These lists are built only once, because a scenario can have ten thousand
+/// devices and thousands of faults.
 struct Names {
     hosts: Vec<String>,
     nodes: Vec<String>,
@@ -237,7 +241,7 @@ fn known(name: &str, among: &[String], words: &[&str]) -> Result<(), String> {
     if among.iter().any(|known| known == name) || (words.contains(&name) && !among.is_empty()) {
         return Ok(());
     }
-    // List only the first names in the error message, because there can be ten thousand.
+    // The error message lists only the first few names, because there can be ten thousand.
     let shown: Vec<String> =
         among.iter().take(12).cloned().chain(words.iter().map(|&word| word.to_owned())).collect();
     let name = quote(name);

@@ -1,12 +1,13 @@
-//! The errors in a scenario file. Each error message names the place in the file, and explains what
-//! is wrong.
+//! The errors in a scenario file. Each error message gives the location in the file, and explains
+//! what is wrong.
 
 use crate::TEXT_LEN_MAX;
 
 /// Maximum length of a quotation from the scenario file in an error message, in characters.
 const QUOTE_MAX: usize = 60;
 
-/// Why a scenario cannot be simulated. `cargo sim` then ends with the exit code 4.
+/// An error that prevents a scenario from being simulated. `cargo sim` exits with code 4 on such an
+/// error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScenarioError {
     /// The scenario file cannot be read.
@@ -34,10 +35,12 @@ pub enum ScenarioError {
         line: usize,
         /// The unknown key in the scenario file.
         key: String,
-        /// The most similar known key, if any, and a list of all known keys.
+        /// A hint that lists the valid keys. If the unknown key looks like a misspelling, the hint
+        /// also suggests a correction.
         hint: String,
     },
-    /// The scenario file is not TOML, or a value has the wrong type or is impossible.
+    /// The scenario file cannot be parsed. It contains a TOML syntax error, a value of the wrong
+    /// type or an invalid value.
     #[error("{file}:{line}: {why}")]
     Form {
         /// Name of the scenario file.
@@ -47,12 +50,12 @@ pub enum ScenarioError {
         /// Description of the error.
         why: String,
     },
-    /// A check of the whole scenario has found an impossible value.
+    /// The scenario file was parsed successfully, but one of its values failed validation.
     #[error("{file}: {why}")]
     Value {
         /// Name of the scenario file.
         file: String,
-        /// Description of the error, with the name of the key.
+        /// Description of the error, including the name of the TOML key.
         why: String,
     },
 }
@@ -74,27 +77,28 @@ impl ScenarioError {
     }
 }
 
-/// Returns the line number of the byte at index `at`, counted from 1.
+/// Returns the 1-based number of the line that contains the byte offset `at`.
 pub(crate) fn line_of(text: &str, at: usize) -> usize {
     text.bytes().take(at).filter(|&byte| byte == b'\n').count() + 1
 }
 
-/// Prepares a quotation from the scenario file for an error message. The function shortens the text
-/// and replaces control characters.
+/// Sanitizes an excerpt of the scenario file so that an error message can quote it. The function
+/// shortens the text and replaces control characters.
 pub(crate) fn quote(text: &str) -> String {
     one_line(text, QUOTE_MAX)
 }
 
-/// Returns the first `chars` characters of a text, with control characters replaced. A key or name
-/// in a TOML file can contain line breaks, and characters that move the cursor of a terminal.
+/// Returns the first `chars` characters of a string, with control characters replaced. A key or
+/// name in a TOML file can contain line breaks, and characters that move the cursor of a terminal.
 pub(crate) fn one_line(text: &str, chars: usize) -> String {
     let plain = |c: char| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c };
     text.chars().take(chars).map(plain).collect()
 }
 
-/// Returns the unknown key and the known keys from serde's error message: "unknown field `x`,
-/// expected one of `a`, `b`". The key itself can contain the words "expected one of". The function
-/// therefore searches for the last "expected" in the message.
+/// Extracts the unknown key and the known keys from a serde error message of the form "unknown
+/// field `x`, expected one of `a`, `b`". The error message quotes the user's misspelled key, and
+/// that key might contain the word "expected". The function therefore splits the message at the
+/// last occurrence of that word.
 fn unknown_key(message: &str) -> Option<(String, Vec<String>)> {
     let rest = message
         .strip_prefix("unknown field `")
@@ -103,10 +107,11 @@ fn unknown_key(message: &str) -> Option<(String, Vec<String>)> {
     Some((key.to_owned(), known.split('`').skip(1).step_by(2).map(str::to_owned).collect()))
 }
 
-/// Returns a text that lists all known names. If a known name is similar to `key`, the text also
-/// suggests this name.
+/// Builds the part of an error message that lists the valid names. If one of the valid names is
+/// similar to `key`, the text also suggests that name as a correction.
 pub(crate) fn hint(key: &str, known: &[String]) -> String {
-    // Shorten a very long key, because the comparison with the known names would be slow.
+    // Truncate the user's input, because computing the edit distance of a very long string would be
+    // slow.
     let key: String = key.chars().take(QUOTE_MAX).collect();
     let all = known.join(", ");
     let distance = |candidate: &String| strsim::damerau_levenshtein(&key, candidate);

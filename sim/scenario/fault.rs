@@ -1,4 +1,4 @@
-//! The table `[[fault]]` of a scenario: the kinds of faults, and the keys that each kind accepts.
+//! Defines the kinds of faults, and the keys of a scenario's `[[fault]]` tables.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,69 +13,72 @@ use crate::value::{Numbers, Share, Span, SpanRange};
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {
     /// The node's machine loses power, and its disk loses a random part of the data that was not
-    /// synced. The machine starts again after the time `lasts`. If `write` is n, the power fails
-    /// during the n-th disk write after the time `at`. If there are fewer than n writes within 30
-    /// s, the power does not fail.
+    /// synced. The machine stays off for the duration of the fault (`lasts`). With `write = n`, the
+    /// power fails during the n-th disk write, counting from the fault's start time (`at`). If the
+    /// n-th write does not happen within 30 s, the power cut is cancelled.
     PowerCut,
     /// The node's process is killed with `kill -9`, but the page cache of its machine survives. The
-    /// process starts again after the time `lasts`.
+    /// process is restarted when the fault ends.
     Kill,
-    /// The node's process stops cleanly, and starts again after the time `lasts`.
+    /// The node's process shuts down cleanly, and is restarted when the fault ends.
     Stop,
-    /// The node's process stops cleanly, and starts again after the time `lasts`. Meanwhile, the
-    /// operator changes the address at which other nodes reach the node. The new address can be an
-    /// old address of another node. The settings of the restarted node contain the present
-    /// addresses of all nodes.
+    /// The node's process shuts down cleanly, and is restarted when the fault ends. While the node
+    /// is down, the operator changes the address at which its peers reach it. The node might be
+    /// given an address that previously belonged to another node. The restarted node is configured
+    /// with the current addresses of all nodes.
     NewAddress,
-    /// The node's process is suspended with `SIGSTOP` for the time `lasts` (at most a minute),
-    /// while its clocks continue. If `frozen` is true, the clocks of the process stop too, as in a
-    /// suspended virtual machine.
+    /// The node's process is suspended with `SIGSTOP`, while its clocks keep running. The process
+    /// stays suspended for the duration of the fault, which is limited to one minute. If `frozen`
+    /// is true, the clocks of the process stop too, as in a suspended virtual machine.
     Pause,
-    /// The node's machine is off for the time `lasts`, and starts again with an empty disk.
+    /// The node's machine is switched off, and boots with an empty disk when the fault ends.
     WipeDisk,
-    /// The node moves to a new machine. The new machine starts after the time `lasts` with a copy
-    /// of the old disk.
+    /// The node moves to a new machine, which boots from a copy of the node's disk. The node is
+    /// down for the duration of the fault.
     CloneDisk,
-    /// The operator stops the node, copies its data folder, and starts the node again. After the
-    /// time `lasts`, the node restarts with the old copy of its data folder.
+    /// The operator stops the node, makes a backup copy of its data folder, and starts the node
+    /// again. The node keeps running for the duration of the fault. The operator then overwrites
+    /// the node's data with the old backup and restarts the node.
     RestoreFolder,
-    /// The operator tells the node to leave the cluster. The node transfers its duties to other
-    /// nodes and ends, and its disk is emptied. After the time `lasts`, the node joins the cluster
-    /// again with an empty disk. The fault is skipped if the remaining nodes would not be a
-    /// majority.
+    /// The operator tells the node to leave the cluster. The node hands its work over to other
+    /// nodes and exits. The node's disk is wiped after the process has exited. When the fault ends,
+    /// the node rejoins the cluster with an empty disk. The fault is skipped if the remaining nodes
+    /// would not be a majority.
     Leave,
-    /// The node's machine loses power, and the operator removes the node from the cluster. After
-    /// the time `lasts`, the node starts with its old data and learns of its removal. The removed
-    /// node stops, and its disk is emptied. The removed node then starts alone, until the operator
-    /// lets it join the cluster. The fault is skipped if the remaining nodes would not be a
-    /// majority.
+    /// The node's machine loses power, and the operator removes the node from the cluster. When the
+    /// fault ends, the node boots and discovers that it was removed while it was off. The removed
+    /// node exits, and its disk is wiped. The removed node then runs as a one-node cluster until
+    /// the operator makes it rejoin the original cluster. The fault is skipped if the remaining
+    /// nodes would not be a majority.
     Remove,
-    /// All other nodes lose their disks, and the operator tells this node to continue alone with
-    /// its own data. After the time `lasts`, the other nodes start with empty disks and join this
-    /// node.
+    /// All other nodes lose their disks, and the operator recovers the surviving node as a one-node
+    /// cluster. When the fault ends, the nodes that lost their disks boot and join the recovered
+    /// cluster.
     MajorityLost,
     /// The next fsync of the node fails.
     FsyncError,
-    /// The node's disk is full for the time `lasts`.
+    /// The node's disk is full for the duration of the fault.
     DiskFull,
-    /// Some writes of the node fail because the disk is full. `count` is the number of failing
-    /// writes. `write` is the number of the first failing write, counted from the time `at`.
+    /// The node's disk is briefly full, so some writes fail. `count` is the number of failing
+    /// writes. Use the `write` setting to choose when the failures begin, where 1 means the node's
+    /// next write.
     WriteError,
-    /// Some bits flip in old data on the node's disk. `count` sets how many bits flip, and `older`
-    /// sets the minimum time since the data was synced. After the time `lasts`, the flipped bits
-    /// are repaired, as a mirrored disk would do.
+    /// Some bits flip in old data on the node's disk. `count` sets how many bits flip. Use the
+    /// `older` key to set the minimum age of the corrupted data. When the fault ends, the flipped
+    /// bits are repaired, as on a mirrored disk.
     BitRot,
-    /// The disk stores the next write of the node at a wrong position in the same file.
+    /// The disk stores the node's next write at the wrong offset in the same file.
     MisdirectedWrite,
     /// Each fsync of the node takes `factor` times as long as usual while the fault lasts.
     SlowDisk,
-    /// The node's wall clock jumps forward by the time `by`, or back if `backwards` is true.
+    /// The node's wall clock jumps forward, or back if `backwards` is true. Set the size of the
+    /// jump with `by`.
     ClockJump,
     /// The node's clocks run too fast while the fault lasts, or too slow if the drift `ppm` is
     /// negative.
     ClockDrift,
-    /// The link from host `from` to host `to` is cut while the fault lasts. If `both` is true, the
-    /// link in the opposite direction is cut too.
+    /// The network link from host `from` to host `to` is down for the duration of the fault. If
+    /// `both` is true, the link in the opposite direction is down too.
     Cut,
     /// The link from host `from` to host `to` gets slower or less reliable while the fault lasts.
     /// Without `from` and `to`, all links are affected.
@@ -85,53 +88,61 @@ pub enum FaultKind {
     /// TCP connections from host `from` to host `to` transport no data while the fault lasts, but
     /// report no error. UDP datagrams between the two hosts still arrive.
     StallStreams,
-    /// Groups of nodes cannot reach each other while the fault lasts. The key `shape` selects the
-    /// groups of nodes. If `flap` is set, the partition begins and ends repeatedly. If several
-    /// partitions exist at the same time, each of them cuts its own links.
+    /// Groups of nodes cannot reach each other while the fault lasts. The `shape` key sets the
+    /// topology of the network partition, such as one isolated node or a ring. If `flap` is set,
+    /// the partition begins and ends repeatedly. If several partitions overlap in time, each
+    /// partition disconnects its links independently.
     Partition,
-    /// A gateway has no power for the time `lasts`.
+    /// A gateway is switched off for the duration of the fault.
     GatewayOff,
     /// A gateway's packet forwarder restarts. The gateway's timestamp counter (`tmst`) restarts at
     /// 0, and the downlinks in the gateway's queue are lost.
     CounterReset,
-    /// The two sockets of a gateway, for uplinks and for downlinks, move to random other nodes.
+    /// A gateway switches nodes. The simulator randomly picks one node to receive the gateway's
+    /// uplinks and one node to send its downlinks.
     Hop,
-    /// A gateway forwards a share of the received frames a second time, after the time `delay`. The
-    /// key `share` sets this share.
+    /// A gateway forwards some received frames a second time. `delay` sets how much later the copy
+    /// is sent. Use `share` to set the fraction of frames that the gateway forwards twice.
     LateCopies,
-    /// A share of a gateway's TX_ACK messages is lost while the fault lasts. The key `share` sets
-    /// this share.
+    /// Some of a gateway's TX_ACK messages are lost during the fault. `share` sets the fraction of
+    /// TX_ACK messages that are lost.
     TxAckLost,
-    /// A gateway sends its TX_ACK messages later by the time `delay` while the fault lasts.
+    /// A gateway sends its TX_ACK messages late for the duration of the fault. The key `delay` sets
+    /// how long each TX_ACK is delayed.
     TxAckLate,
-    /// A gateway refuses to send a share of the downlinks while the fault lasts. The key `share`
-    /// sets this share.
+    /// A gateway refuses to transmit some downlinks during the fault. Use `share` to set the
+    /// fraction of downlinks that the gateway refuses.
     TxRefused,
     /// A device restarts. If `memory_lost` is true, the device forgets its DevNonces and, if it is
     /// an ABP device, its frame counters.
     Reboot,
-    /// Every device joins again, each at a random time within the time `lasts`.
+    /// Every device sends a new join-request after a random delay. The maximum delay is the
+    /// duration of the fault (`lasts`).
     JoinStorm,
-    /// An MQTT client disconnects, and does not connect again for the time `lasts`.
+    /// An MQTT client disconnects, and stays offline for the duration of the fault.
     ClientAway,
-    /// An MQTT client reads nothing from its connection for the time `lasts`.
+    /// An MQTT client stops reading from its connection for the duration of the fault.
     SlowClient,
-    /// An adversary sends recorded frames again while the fault lasts.
+    /// A simulated attacker replays recorded frames while the fault lasts.
     Replay,
-    /// An adversary sends recorded frames again while the fault lasts, each with one flipped bit.
+    /// A simulated attacker replays recorded frames while the fault lasts, flipping one bit in each
+    /// frame.
     BitFlips,
-    /// An adversary sends forged frames while the fault lasts, in the names of registered and
+    /// A simulated attacker sends forged frames while the fault lasts, posing as registered and
     /// unregistered gateways.
     ForgedGateways,
-    /// An adversary sends join-requests while the fault lasts. The join-requests name registered
-    /// and unregistered devices, whose keys the adversary does not know.
+    /// A simulated attacker sends forged join-requests while the fault lasts, posing as registered
+    /// and unregistered devices. The attacker does not know any device's keys.
     JoinFlood,
-    /// An adversary sends datagrams that violate the gateway protocol while the fault lasts.
+    /// While the fault lasts, a simulated attacker sends datagrams that violate the gateway
+    /// protocol.
     Malformed,
 }
 
-/// Something that a node promises to others, such as an acknowledgement. A fault can begin right
-/// after a promise.
+/// A kind of message that can trigger a fault. Each of these messages implies a guarantee that must
+/// hold even if the sending node then fails. For example, an acknowledgement guarantees that the
+/// uplink has been stored. A scenario can inject a fault immediately after a node sends a message
+/// of the chosen kind.
 #[derive(
     Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord, JsonSchema,
 )]
@@ -139,7 +150,7 @@ pub enum FaultKind {
 pub enum Promise {
     /// The node has sent an uplink event to an MQTT client.
     Delivery,
-    /// The node has sent a gateway a downlink that acknowledges an uplink.
+    /// The node has sent the acknowledgement of an uplink to a gateway.
     Ack,
     /// The node has sent a join-accept to a gateway.
     JoinAccept,
@@ -155,81 +166,86 @@ pub enum Promise {
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Shape {
-    /// Some nodes are separated from all other nodes. This shape needs at least two nodes.
+    /// The cluster is split into two groups, and nodes can only reach other nodes in their own
+    /// group. A `split` partition needs at least two nodes.
     Split,
-    /// The node in the key `node` is separated from all other nodes. This shape needs at least two
-    /// nodes.
+    /// The target node (`node`) is separated from all other nodes. An `isolate` partition needs at
+    /// least two nodes.
     Isolate,
-    /// The node in the key `node` can send to the other nodes, but receives nothing from them. With
-    /// `hears = true`, this node can receive but not send. This shape needs at least two nodes.
+    /// The target node (`node`) can send to the other nodes, but receives nothing from them. With
+    /// `hears = true`, the target node can instead receive messages but not send any. A `one_way`
+    /// partition needs at least two nodes.
     OneWay,
-    /// Two halves of the cluster are separated, and only the node in the key `node` can reach both.
-    /// This shape needs at least three nodes.
+    /// The target node (`node`) can reach all nodes. The other nodes form two halves that cannot
+    /// reach each other. This partition shape needs at least three nodes.
     Bridge,
-    /// Each node can reach only its two neighbours in a ring. This shape needs at least four nodes.
+    /// Each node can reach only its two neighbours in a ring. A `ring` partition needs at least
+    /// four nodes.
     Ring,
-    /// Each node still receives messages from a majority, but these majorities differ from node to
-    /// node. This shape needs at least three nodes.
+    /// Every node receives messages from a majority of the cluster, but no two nodes see the same
+    /// majority. This partition shape needs at least three nodes.
     MajorityRing,
 }
 
-/// Which gateways and clients a partition separates from the nodes.
+/// Specifies whether a network partition also affects gateways and clients, and how.
 #[derive(
     Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Reach {
-    /// The partition cuts only the links between nodes.
+    /// The partition only affects the links between nodes.
     #[default]
     Nodes,
-    /// Each gateway and client is at the site of one node (`gw1` and `app1` at `n1`, and so on).
-    /// Gateways and clients can reach only those nodes that the node at their site can reach.
+    /// Each gateway and client shares a local network with one node (`gw1` and `app1` with `n1`,
+    /// and so on). If a partition blocks a node's traffic, it also blocks the same traffic for the
+    /// gateways and clients on that node's local network. For example, if `n1` cannot reach `n2`,
+    /// then its local gateway `gw1` cannot reach `n2` either.
     Sites,
-    /// The separated nodes can reach no gateway and no client.
+    /// The separated nodes cannot reach any gateway or client.
     Everything,
 }
 
-/// A table `[[fault]]` of a scenario, which describes one fault.
+/// One fault, as described by a `[[fault]]` table in a scenario file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
     /// The kind of the fault, such as `kill`.
     pub kind: FaultKind,
-    /// Name of the fault, from which its random numbers are derived. A fault therefore keeps its
-    /// random numbers when other faults are added or removed. By default, the name consists of the
-    /// kind, the target, and a number if several faults have the same kind and target.
+    /// Name of the fault, used to seed the fault's random choices. Adding or removing other faults
+    /// therefore does not change this fault's random timing or target. The default name is the
+    /// fault's kind followed by its target. A number is appended if that name is already taken.
     pub name: Option<String>,
-    /// The node that has the fault: `n1`, `any`, `leader` or `follower`. The names `leader` and
-    /// `follower` refer to the roles when the fault begins. A single node counts as both leader and
-    /// follower.
+    /// The node that the fault targets: `n1`, `any`, `leader` or `follower`. `leader` and
+    /// `follower` refer to the Raft roles at the moment the fault begins. In a one-node cluster,
+    /// `leader` and `follower` both select the only node.
     pub node: Option<String>,
-    /// The gateway that has the fault: `gw1`, `any` or `all`.
+    /// The gateway that the fault targets: `gw1`, `any` or `all`.
     pub gateway: Option<String>,
-    /// The device that has the fault: `dev1`, `any` or `all`.
+    /// The device that the fault targets: `dev1`, `any` or `all`.
     pub device: Option<String>,
-    /// The MQTT client that has the fault: `app1`, `any` or `all`.
+    /// The MQTT client that the fault targets: `app1`, `any` or `all`.
     pub client: Option<String>,
-    /// The host at the sending end of the link, such as `n1`, `gw1` or `app1`. For the kind
-    /// `noise`, the value `nodes` stands for every node. If `from` and `to` are both `nodes`, the
-    /// fault affects all links between two nodes.
+    /// The host at the sending end of the link, such as `n1`, `gw1` or `app1`. In a `noise` fault,
+    /// you can also write `"nodes"` to select all nodes of the cluster. With `from = "nodes"` and
+    /// `to = "nodes"`, the fault affects every node-to-node link.
     pub from: Option<String>,
-    /// The host at the receiving end of the link, with the same possible values as `from`.
+    /// The host at the receiving end of the link. This setting accepts the same values as `from`.
     pub to: Option<String>,
     /// Whether the fault also affects the link in the opposite direction (default true).
     pub both: Option<bool>,
-    /// Time at which the fault begins. From a range, each seed chooses one time at random.
+    /// Time at which the fault begins. If a range is given, each run picks a random time within it.
     pub at: SpanRange,
-    /// A kind of promise, such as an acknowledgement. The fault begins right after a node has made
-    /// a promise of this kind. If no node makes such a promise within 30 s after the time `at`, the
-    /// fault begins anyway.
+    /// The kind of message that triggers this fault, such as an acknowledgement. The fault begins
+    /// right after a node sends the message. If no triggering message is sent within 30 s of the
+    /// scheduled time (`at`), the fault begins anyway.
     pub after: Option<Promise>,
-    /// Time from the promise that `after` names to the beginning of the fault (default `0ms..2ms`).
+    /// Delay between the triggering message (see `after`) and the fault (default `0ms..2ms`).
     pub aim: Option<SpanRange>,
-    /// Probability that the fault occurs in a run (default 1). If a scenario has many faults with a
-    /// low probability, each run has only a few of them.
+    /// Probability that the fault occurs in a run (default 1). If you list many faults and give
+    /// each a low `chance`, every run tests a small random subset of them.
     pub chance: Option<Share>,
-    /// How often the fault occurs in a run (1 to 1,000; default 1), each time at another random
-    /// time.
+    /// The number of times that the fault occurs in a run (1 to 1,000; default 1). The time of each
+    /// occurrence is chosen at random.
     pub times: Option<u32>,
     /// Duration of the fault (default `1s..3s`), chosen at random each time.
     pub lasts: Option<SpanRange>,
@@ -240,18 +256,19 @@ pub struct Fault {
     /// Drift of the node's clocks in parts per million, from -500,000 to 500,000. With a negative
     /// drift, the clocks are slow.
     pub ppm: Option<i32>,
-    /// Share of the frames, TX_ACK messages or downlinks that the fault affects.
+    /// The fraction of traffic that the fault affects. Depending on the kind of fault, this is a
+    /// fraction of the frames, the TX_ACK messages or the downlinks.
     pub share: Option<Share>,
-    /// Delay of a frame or TX_ACK message, chosen at random each time. For the kind `late_copies`,
-    /// the longest delay is 2 minutes.
+    /// The time for which a gateway holds back a duplicate frame or a TX_ACK. Each delay is chosen
+    /// at random from this range. In a `late_copies` fault, the delay must not exceed 2 minutes.
     pub delay: Option<SpanRange>,
     /// Additional latency of each packet on the affected links.
     pub latency: Option<SpanRange>,
-    /// Share of packets that the affected links lose.
+    /// Fraction of packets that are lost on the affected links.
     pub loss: Option<Share>,
-    /// Share of datagrams that arrive twice over the affected links.
+    /// Fraction of datagrams that arrive twice over the affected links.
     pub duplicate: Option<Share>,
-    /// Share of packets in which the affected links flip one bit.
+    /// Fraction of packets in which one bit is flipped on the affected links.
     pub corrupt: Option<Share>,
     /// Bandwidth of the affected links in bytes per second.
     pub bandwidth: Option<u64>,
@@ -260,31 +277,32 @@ pub struct Fault {
     /// Number of frames or datagrams that the adversary sends per second of simulated time (1 to
     /// 16,000).
     pub per_s: Option<u32>,
-    /// Number of the disk write at which the fault occurs, counted from 1.
+    /// The disk write at which the fault occurs, counting from 1.
     pub write: Option<Numbers>,
-    /// Number of flipped bits or failed writes (1 to 10,000; default 1). For the partition shape
-    /// `split`: number of nodes on one side (default: a random number).
+    /// Number of flipped bits or failed writes (1 to 10,000; default 1). For a `split` partition,
+    /// this is the number of nodes on one side (default: random).
     pub count: Option<u32>,
-    /// Minimum age of the data in which bits flip.
+    /// For a `bit_rot` fault: how long data must have been on the disk before it can be corrupted.
     pub older: Option<Span>,
-    /// How many times as long as usual each fsync takes (2 to 1,000).
+    /// The factor by which each fsync is slowed down (2 to 1,000).
     pub factor: Option<u32>,
     /// Whether a restarting device loses its memory (default false).
     pub memory_lost: Option<bool>,
-    /// Whether the clocks of a suspended process stop too (default false).
+    /// Whether suspending a process also stops its clocks (default false).
     pub frozen: Option<bool>,
     /// Which nodes can still reach each other during a partition.
     pub shape: Option<Shape>,
-    /// The nodes on one side of a partition, including the node in the key `node`. For a `bridge`,
-    /// the list contains one half of the cluster, without the node in the key `node`. For a `ring`,
-    /// the list contains all nodes in the order of the ring. By default, each seed chooses the
-    /// nodes at random.
+    /// The nodes on one side of a partition. If `node` is set, the target node is on the same side
+    /// of the partition as the listed nodes. A `bridge` partition splits the cluster into two
+    /// halves, and `side` lists the nodes in one half. The node that bridges the two halves belongs
+    /// to neither, so it must not be listed. With `shape = "ring"`, list all nodes in ring order.
+    /// By default, the nodes are chosen at random for each run.
     pub side: Option<Vec<String>>,
-    /// For the partition shape `one_way`: whether the node in the key `node` can receive but not
-    /// send. By default, this node can send but not receive.
+    /// For a `one_way` partition: if true, the target node can receive but not send. By default, a
+    /// `one_way` partition lets the target node send but not receive.
     pub hears: Option<bool>,
-    /// Which gateways and clients a partition separates from the nodes. By default, a partition
-    /// affects neither gateways nor clients.
+    /// Specifies whether the network partition also affects gateways and clients, and how. By
+    /// default, a partition affects neither gateways nor clients.
     pub reach: Option<Reach>,
     /// Makes the partition begin and end repeatedly. The duration of each phase is chosen at random
     /// from this range.
@@ -292,7 +310,8 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Creates a fault with a kind and a time, but without any optional keys.
+    /// Creates a fault of the given kind that begins at the given time. All optional fields are
+    /// left unset.
     pub fn new(kind: FaultKind, at: SpanRange) -> Self {
         Self {
             kind,
@@ -336,7 +355,8 @@ impl Fault {
         }
     }
 
-    /// Returns the keys of this fault that only some kinds of faults accept.
+    /// Returns the TOML keys that are set for this fault, omitting those common to all kinds of
+    /// faults.
     pub fn keys(&self) -> Vec<Key> {
         let present = [
             (Key::Node, self.node.is_some()),
@@ -376,8 +396,8 @@ impl Fault {
         present.into_iter().filter_map(|(key, there)| there.then_some(key)).collect()
     }
 
-    /// Returns a text that describes the target of the fault. Faults with different targets have
-    /// different texts.
+    /// Returns a string that describes the target of the fault. Two faults get the same string only
+    /// if they have the same target.
     pub fn target(&self) -> String {
         let names = [&self.node, &self.gateway, &self.device, &self.client, &self.from, &self.to];
         let shape = self.shape.map(Shape::name);

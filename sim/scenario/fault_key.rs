@@ -1,6 +1,7 @@
 //! The names of the optional keys in a scenario's `[[fault]]` table.
 
-/// A key of the table `[[fault]]` that only some kinds of faults accept.
+/// Identifies a setting in a scenario's `[[fault]]` table. Each of these settings is valid only for
+/// certain kinds of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(missing_docs, reason = "each is the key of that name in `Fault`")]
 pub enum Key {
@@ -40,7 +41,7 @@ pub enum Key {
 }
 
 impl Key {
-    /// Returns the name of the key in a scenario file.
+    /// Returns the name of this setting in a scenario file.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Node => "node",

@@ -27,11 +27,10 @@
 //! joined = 3
 //! ```
 //!
-//! [`Scenario::parse`] reads a scenario. The parser refuses unknown keys and impossible values,
-//! with an error that names the file, the line and the most similar known key.
-//! [`Scenario::to_toml`] writes a scenario. The module [`page`] generates the JSON schema of
-//! scenario files, and a page that explains every key. This crate only describes scenarios, and the
-//! crate `sim` simulates them.
+//! [`Scenario::parse`] reads a scenario. The parser rejects unknown keys and invalid values, with
+//! an error that gives the file, the line and the most similar known key. [`Scenario::to_toml`]
+//! writes a scenario. The module [`page`] generates the JSON schema of scenario files, and a page
+//! that explains every key. This crate only describes scenarios; the `sim` crate runs them.
 
 mod check;
 mod error;
@@ -64,23 +63,24 @@ pub const TEXT_LEN_MAX: usize = 256 * 1024;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// One line that says what the scenario tests.
+    /// A one-line description of what the scenario tests.
     pub title: String,
-    /// Length of the part of the run with workload and faults, in simulated time.
+    /// The length of the run's main phase, in simulated time. During this phase, the workload runs
+    /// and faults are injected.
     pub duration: Span,
-    /// How long the run continues after `duration` without faults, so that queued messages can
-    /// still arrive.
+    /// How long the simulation keeps running without faults after `duration` has elapsed, so that
+    /// queued messages can be delivered.
     #[serde(default = "default_settle")]
     pub settle: Span,
-    /// Seeds with which `make test` also simulates the scenario. Each of these seeds has revealed a
-    /// bug that is now fixed.
+    /// Extra random seeds for `make test` to use when it runs this scenario. These seeds serve as
+    /// regression tests: each one exposed a bug that has since been fixed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<u64>,
-    /// Name of a deliberate bug that is planted in the server. The command `cargo sim sabotage`
-    /// lists the names.
+    /// The name of a deliberate bug to enable in the server for this scenario. Run
+    /// `cargo sim sabotage` to list the available bugs.
     pub plant: Option<String>,
-    /// Name of the checker that must report a broken promise. If this checker reports nothing, the
-    /// run has failed.
+    /// Name of the invariant checker that is expected to report a violation in this scenario. The
+    /// run fails if the expected violation is not reported.
     pub violates: Option<String>,
     /// The nodes of the cluster.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -100,22 +100,24 @@ pub struct Scenario {
     /// The MQTT clients.
     #[serde(default, skip_serializing_if = "is_default")]
     pub clients: Clients,
-    /// Simulated clients of the API, whose answers are checked for linearizability.
+    /// Simulated API clients. The simulator checks that the API responses to these clients are
+    /// linearizable.
     #[serde(default, skip_serializing_if = "is_default")]
     pub callers: Callers,
-    /// What devices and applications send, and how often.
+    /// Specifies which messages the devices and applications send, and how often.
     #[serde(default, skip_serializing_if = "is_default")]
     pub workload: Workload,
-    /// Single network links with other properties than those in `[network]`.
+    /// Overrides of the `[network]` settings for individual links.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub link: Vec<Link>,
     /// The faults that occur during the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fault: Vec<Fault>,
-    /// Minimum numbers of events that a run must reach. Every run also checks the invariants.
+    /// Minimum counts that a run must reach in order to pass, for example the number of devices
+    /// that have joined. The invariants are checked in every run, regardless of these expectations.
     #[serde(default, skip_serializing_if = "is_default")]
     pub expect: Expect,
-    /// Limits for the recovery time and the memory of the nodes.
+    /// Limits on how long recovery can take and how much memory a node can use.
     #[serde(default, skip_serializing_if = "is_default")]
     pub bounds: Bounds,
 }
@@ -141,9 +143,9 @@ impl Scenario {
         Self::parse(&name, &text)
     }
 
-    /// Reads a scenario from `text`. In error messages, `file` is the name of the file.
+    /// Reads a scenario from `text`. `file` is the file name to use in error messages.
     ///
-    /// Errors: those of [`Self::load`].
+    /// Errors: the same as for [`Self::load`].
     pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
         if text.len() > TEXT_LEN_MAX {
             return Err(ScenarioError::TooLarge { file: file.to_owned(), len: text.len() });
@@ -157,7 +159,7 @@ impl Scenario {
     /// Converts the scenario to the text of a scenario file, without comments. [`Self::parse`]
     /// converts this text back to an equal scenario.
     ///
-    /// A scenario that was read from a file never causes an error here.
+    /// Serialization never fails for a scenario that was read from a file.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         toml::to_string_pretty(self)
     }
@@ -177,8 +179,8 @@ pub(crate) fn named(prefix: &'static str, count: u32) -> impl Iterator<Item = St
     (1..=count).map(move |number| format!("{prefix}{number}"))
 }
 
-/// The line numbers of the tables `[[fault]]` and `[[link]]` in a scenario file, for errors that
-/// are found after parsing.
+/// Records the line number of each `[[fault]]` and `[[link]]` table in a scenario file. Validation
+/// runs after parsing, and uses these line numbers in its error messages.
 pub(crate) struct Lines {
     pub(crate) faults: Vec<usize>,
     pub(crate) links: Vec<usize>,

@@ -1,6 +1,6 @@
-//! Generates the JSON schema of scenario files, and a Markdown page that explains every key. The
-//! schema and the page come from the Rust types of the parser and their comments, so that they
-//! always agree with the parser.
+//! Generates the JSON schema of scenario files, and a Markdown page that explains every key. Both
+//! documents are generated from the parser's Rust types and their doc comments, so they always
+//! match the parser.
 
 use std::fmt::Write as _;
 
@@ -96,7 +96,8 @@ fn table(
     }
 }
 
-/// Describes the type of a key's value in a few words.
+/// Returns a short description of the type of value that a scenario setting accepts, such as
+/// "duration" or "number".
 fn kind_of(field: &Value) -> String {
     let alternatives = field["anyOf"].as_array();
     let field = alternatives.and_then(|all| all.first()).unwrap_or(field);
@@ -150,7 +151,7 @@ fn kinds(page: &mut String, definitions: &Map<String, Value>) {
     words(page, "The reach of a partition", &definitions["Reach"]);
 }
 
-/// Adds a table to the page that explains each possible value of a key.
+/// Appends a Markdown table that explains each allowed value of a scenario key.
 fn words(page: &mut String, title: &str, definition: &Value) {
     let _ = write!(page, "\n### {title}\n\n| word | meaning |\n|---|---|\n");
     for one in definition["oneOf"].as_array().into_iter().flatten() {
@@ -160,7 +161,7 @@ fn words(page: &mut String, title: &str, definition: &Value) {
     }
 }
 
-/// Returns the name of the definition to which a value in the JSON schema refers.
+/// Returns the name of the JSON schema definition that the `$ref` in `value` points to.
 fn definition(value: &Value) -> Option<&str> {
     value["$ref"].as_str()?.strip_prefix("#/$defs/")
 }

@@ -1,5 +1,5 @@
-//! Checks the faults of a scenario that separate nodes from each other, called partitions. The keys
-//! of the fault must fit the shape of the partition, and its groups of nodes must be possible.
+//! Validates the network partition faults of a scenario. Each kind of partition requires certain
+//! TOML keys, and must divide the nodes into valid groups.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::fault::{Fault, Reach, Shape};
 use crate::fault_key::Key;
 
 impl Shape {
-    /// Returns the name of the partition shape in a scenario file.
+    /// Returns the name that scenario files use for this partition shape.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Split => "split",
@@ -20,7 +20,7 @@ impl Shape {
         }
     }
 
-    /// Returns the minimum number of nodes for a partition with this shape.
+    /// Returns the smallest cluster size at which this kind of network partition is possible.
     pub const fn nodes_min(self) -> u32 {
         match self {
             Self::Split | Self::Isolate | Self::OneWay => 2,
@@ -30,8 +30,8 @@ impl Shape {
     }
 }
 
-/// Checks the keys of a partition fault in a scenario with `nodes` nodes. The caller must have
-/// checked the names of all hosts before.
+/// Validates the settings of a network partition fault. The `nodes` argument is the size of the
+/// cluster. The caller must already have validated all host names.
 pub(crate) fn check(fault: &Fault, shape: Shape, nodes: u32) -> Result<(), String> {
     let name = shape.name();
     if nodes < shape.nodes_min() {
@@ -59,7 +59,7 @@ pub(crate) fn check(fault: &Fault, shape: Shape, nodes: u32) -> Result<(), Strin
     fault.side.as_ref().map_or(Ok(()), |side| sides(fault, shape, side, nodes as usize))
 }
 
-/// Returns the required and the optional keys of a partition fault with this shape.
+/// Returns the required and the optional TOML keys for the given kind of network partition.
 const fn keys(shape: Shape) -> (&'static [Key], &'static [Key]) {
     match shape {
         Shape::Split => (&[], &[Key::Node, Key::Side, Key::Count, Key::Reach]),

@@ -1,4 +1,5 @@
-//! The tables of a scenario file that describe the simulated world, with their default values.
+//! Defines the TOML tables in which a scenario file describes the simulated environment. This
+//! module also provides the default value of each setting.
 
 use std::time::Duration;
 
@@ -15,22 +16,27 @@ pub struct Nodes {
     pub count: u32,
     /// The LoRaWAN region of all nodes, as in `tern serve --region`.
     pub region: String,
-    /// Deduplication window: how long a node collects the copies of an uplink that several gateways
-    /// have received.
+    /// Deduplication window: how long a node waits for more copies of an uplink from other
+    /// gateways.
     pub deduplication: Span,
     /// Number of Raft log entries after which a node writes a new snapshot.
     pub snapshot_every: u64,
-    /// Maximum size of the uplinks that wait at a node for the replicated log, in KiB.
+    /// Maximum total size of the uplinks that a node buffers until the cluster can commit them, in
+    /// KiB.
     pub hold_kib: u32,
-    /// Time after which the leader cleans a member that is away; `0s` to clean no member.
+    /// The leader gives up on a node that has been unreachable for this long (`cluster.autoclean`).
+    /// The node's status then becomes `cleaned`. `0s` disables autoclean.
     pub autoclean: Span,
-    /// Number of members that are never cleaned.
+    /// Autoclean never reduces the number of active cluster members below this minimum
+    /// (`cluster.min_members`).
     pub min_members: u32,
-    /// Whether members restart their services after they were cut off.
+    /// If true, a node restarts its services when it rejoins the cluster after a network partition.
+    /// This setting corresponds to the server setting `cluster.autoheal_mode = "reboot"`.
     pub heal_by_reboot: bool,
-    /// Whether the nodes divide the MQTT routes, as with `routing.mode = ring`.
+    /// Whether the MQTT routing table is sharded across the nodes, as with `routing.mode = ring`.
     pub ring: bool,
-    /// Whether the nodes find each other by a discovery that often answers wrongly.
+    /// Whether the nodes find each other through an unreliable discovery service, which often
+    /// returns wrong results.
     pub discovery: bool,
 }
 
@@ -56,21 +62,21 @@ impl Default for Nodes {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Network {
-    /// How long a packet takes, chosen at random for each packet. With a wide range, a datagram can
-    /// overtake an earlier one.
+    /// The one-way network latency, chosen at random for each packet. If the latency varies widely,
+    /// datagrams can arrive out of order.
     pub latency: SpanRange,
-    /// Share of packets that each link loses.
+    /// Fraction of packets that are lost on each link.
     pub loss: Share,
-    /// Share of datagrams that arrive twice.
+    /// Fraction of datagrams that arrive twice.
     pub duplicate: Share,
-    /// Share of packets in which a link flips one bit.
+    /// Fraction of packets in which one bit is flipped.
     pub corrupt: Share,
     /// Bandwidth of each link in bytes per second. By default, the bandwidth is unlimited.
     pub bandwidth: Option<u64>,
-    /// Maximum size of a datagram in bytes. The network loses larger datagrams.
+    /// Maximum size of a datagram in bytes. Datagrams that exceed the MTU are dropped.
     pub mtu: Option<u32>,
-    /// Maximum number of datagrams on a link at the same time. The link loses any further
-    /// datagrams.
+    /// Maximum number of datagrams in flight on a link. Datagrams that exceed the in-flight limit
+    /// are dropped.
     pub queue: u32,
 }
 
@@ -83,30 +89,30 @@ impl Default for Network {
     }
 }
 
-/// A table `[[link]]` of a scenario, which describes a single network link. Missing keys have the
-/// values from `[network]`.
+/// A table `[[link]]` of a scenario, which describes a single network link. Any omitted key takes
+/// its value from `[network]`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Link {
     /// The host that sends over the link, such as `n1`, `gw1` or `app1`.
     pub from: String,
-    /// The host that receives from the link, such as `n1`, `gw1` or `app1`.
+    /// The link's destination host, such as `n1`, `gw1` or `app1`.
     pub to: String,
     /// Whether the link in the opposite direction has the same properties (default true).
     pub both: Option<bool>,
-    /// How long a packet takes, chosen at random for each packet.
+    /// The link's one-way latency, chosen at random for each packet.
     pub latency: Option<SpanRange>,
-    /// Share of packets that the link loses.
+    /// Fraction of packets that are lost on the link.
     pub loss: Option<Share>,
-    /// Share of datagrams that arrive twice.
+    /// Fraction of datagrams that arrive twice.
     pub duplicate: Option<Share>,
-    /// Share of packets in which the link flips one bit.
+    /// Fraction of packets in which one bit is flipped.
     pub corrupt: Option<Share>,
     /// Bandwidth of the link in bytes per second.
     pub bandwidth: Option<u64>,
     /// Maximum size of a datagram on the link, in bytes.
     pub mtu: Option<u32>,
-    /// Maximum number of datagrams on the link at the same time.
+    /// Maximum number of datagrams in flight on the link.
     pub queue: Option<u32>,
 }
 
@@ -115,15 +121,15 @@ pub struct Link {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Disk {
-    /// Duration of a normal fsync, chosen at random each time.
+    /// Duration of a normal fsync. Each fsync takes a random time within this range.
     pub fsync: SpanRange,
-    /// Share of slow fsyncs.
+    /// Fraction of fsyncs that are slow.
     pub slow_share: Share,
-    /// Duration of a slow fsync, chosen at random each time.
+    /// Duration of a slow fsync. Each slow fsync takes a random time within this range.
     pub slow: SpanRange,
-    /// Share of fsyncs that must wait because the disk is busy with other work.
+    /// Fraction of fsyncs that stall because the disk is busy with other work.
     pub stall_share: Share,
-    /// Duration of an fsync that must wait for other work of the disk.
+    /// Duration of an fsync that stalls on a busy disk.
     pub stall: SpanRange,
 }
 
@@ -146,36 +152,39 @@ impl Default for Disk {
 pub struct Gateways {
     /// Number of gateways (1 to 100), named `gw1`, `gw2` and so on.
     pub count: u32,
-    /// Share of the frames on its channels that a gateway receives.
+    /// Probability that a gateway receives a frame that is sent on one of its channels.
     pub hears: Share,
-    /// Number of additional gateways that wrongly have the same EUI as `gw1` (0 to 8). Their names
-    /// continue the numbering of the regular gateways.
+    /// Number of additional, misconfigured gateways that use the same EUI as `gw1` (0 to 8). For
+    /// example, if `gw1` and `gw2` are the regular gateways, the first additional gateway is named
+    /// `gw3`.
     pub twins: u32,
-    /// Share of the received frames that a gateway forwards a second time, after the delay
-    /// `late_by`.
+    /// Fraction of received frames that a gateway forwards a second time. Use `late_by` to set the
+    /// delay between a frame and its duplicate.
     pub late_share: Share,
     /// Delay after which a gateway forwards a frame a second time (at most 2 minutes).
     pub late_by: SpanRange,
-    /// Share of TX_ACK messages that are lost. With a TX_ACK, a gateway reports whether it can send
-    /// a downlink.
+    /// Fraction of TX_ACK messages that are lost. With a TX_ACK, a gateway reports whether it can
+    /// send a downlink.
     pub tx_ack_lost: Share,
-    /// Share of downlinks that a gateway refuses with COLLISION_PACKET.
+    /// Fraction of downlinks that a gateway refuses with COLLISION_PACKET.
     pub tx_refused: Share,
     /// Delay of every TX_ACK message from a gateway.
     pub tx_ack_late: Span,
     /// Time from the start of the run until the 32-bit timestamp counter (`tmst`) of each gateway
-    /// wraps to 0. By default, the counter wraps after a random time of up to 71 minutes.
+    /// wraps to 0. By default, `tmst` starts at a random value, so it first wraps at some point
+    /// within 71 minutes.
     pub counter_wraps: Option<SpanRange>,
-    /// Whether each gateway sends uplinks to one node and fetches downlinks from another. Both
-    /// nodes are chosen at random.
+    /// Whether a gateway sends its uplinks (PUSH_DATA) to one node and polls a different node for
+    /// downlinks (PULL_DATA). Each gateway picks these two nodes at random.
     pub spread: bool,
-    /// Time after which a socket of a gateway moves to another node, as behind a load balancer that
-    /// does not remember its clients. The sockets for uplinks and for downlinks move independently.
-    /// By default, the sockets of a gateway stay with their nodes.
+    /// Interval at which a gateway's traffic is rerouted to another node, as if by a load balancer
+    /// without session affinity. Uplink traffic and downlink traffic are rerouted independently. By
+    /// default, a gateway's traffic is not periodically rerouted.
     pub hop_every: Option<SpanRange>,
-    /// How long a gateway's socket waits for an answer before it moves to a node that answers. A
-    /// load balancer with health checks has the same effect. By default, a gateway's socket stays
-    /// with its node even without an answer.
+    /// The failover timeout. If a gateway gets no response from its node for this long, the
+    /// gateway's traffic is rerouted to a responsive node. This setting simulates a load balancer
+    /// with health checks. By default, a gateway keeps sending to the same node even if that node
+    /// does not respond.
     pub failover: Option<SpanRange>,
 }
 
@@ -199,7 +208,8 @@ impl Default for Gateways {
 }
 
 impl Gateways {
-    /// Returns the number of all gateways, including those with the EUI of `gw1`.
+    /// Returns the total number of gateways, including the misconfigured ones that use the same EUI
+    /// as `gw1`.
     pub fn total(&self) -> u32 {
         self.count.saturating_add(self.twins)
     }
@@ -223,16 +233,16 @@ pub enum DeviceVersion {
 pub struct Devices {
     /// Number of devices (1 to 10,000), named `dev1`, `dev2` and so on.
     pub count: u32,
-    /// Share of the downlinks in its receive windows that a device receives.
+    /// Probability that a device receives a downlink that is sent in one of its receive windows.
     pub hears: Share,
-    /// Whether each device is within range of only one gateway: `dev1` of `gw1`, `dev2` of `gw2`
-    /// and so on. By default, every gateway can receive every device.
+    /// Whether each device is within range of only one gateway: `dev1` reaches `gw1`, `dev2`
+    /// reaches `gw2`, and so on. By default, every device is within range of every gateway.
     pub one_gateway: bool,
-    /// Time from the start of the run until a device sends its first frame. A normal device first
-    /// sends a join-request, and an ABP device first sends an uplink.
+    /// Time from the start of the run until a device sends its first frame. The first frame is a
+    /// join-request for an OTAA device, and a data uplink for an ABP device.
     pub joins_at: SpanRange,
-    /// Number of devices, from `dev1` on, that are activated by personalisation (ABP) and do not
-    /// join.
+    /// Number of devices that use activation by personalisation (ABP) instead of OTAA. For example,
+    /// 2 selects `dev1` and `dev2`.
     pub abp: u32,
     /// Frame counter of the first uplink of an ABP device.
     pub first_fcnt: u32,
@@ -265,23 +275,26 @@ pub struct Clients {
     /// Number of MQTT clients with a persistent session (0 to 100), named `app1`, `app2` and so on.
     /// These clients subscribe to all events at QoS 1.
     pub count: u32,
-    /// Number of additional MQTT clients with a transient session, which subscribe at QoS 0 (0 to
-    /// 100). Their names continue the numbering of the persistent clients.
+    /// Number of additional MQTT clients (0 to 100) that have no persistent session. These clients
+    /// subscribe at QoS 0. For example, if `app1` and `app2` are the persistent clients, the first
+    /// non-persistent client is named `app3`.
     pub transient: u32,
-    /// Number of additional MQTT clients that publish messages (0 to 10). These clients publish
-    /// downlink commands at QoS 0 and 1, and retained messages. Clients that publish messages also
-    /// check which messages they receive.
+    /// Number of additional MQTT clients that publish messages (0 to 10). The publishing clients
+    /// publish two kinds of messages: downlink commands (at QoS 0 and 1) and retained messages. The
+    /// publishing clients also verify the messages that they receive.
     pub publishers: u32,
-    /// Whether further clients on all nodes try routes, QoS 2, take-overs, wills and shared
-    /// subscriptions. Faults must then last 5 s or more, and must not overlap.
+    /// Whether to run additional broker tests, using extra MQTT clients that connect to all nodes.
+    /// The tests cover routing, QoS 2, session takeover, wills and shared subscriptions. If these
+    /// broker tests are enabled, each fault in the scenario must last at least 5 s, and faults must
+    /// not overlap.
     pub rounds: bool,
-    /// Time between two messages of a client that publishes messages.
+    /// Interval between two messages from a publishing client.
     pub publish_every: SpanRange,
     /// Time between two disconnections of an MQTT client. By default, clients never disconnect.
     pub away_every: Option<SpanRange>,
     /// How long an MQTT client stays disconnected.
     pub away_for: SpanRange,
-    /// Share of messages that an MQTT client acknowledges late, by up to six seconds.
+    /// Fraction of messages that an MQTT client acknowledges late, by up to six seconds.
     pub holds: Share,
     /// Whether an MQTT client chooses a random node for each connection. By default, a client
     /// always uses the same node. After a refused connection, every client tries the next node.
@@ -305,7 +318,7 @@ impl Default for Clients {
 }
 
 impl Clients {
-    /// Returns the number of all MQTT clients.
+    /// Returns the total number of MQTT clients.
     pub fn total(&self) -> u32 {
         self.count.saturating_add(self.transient).saturating_add(self.publishers)
     }
@@ -315,13 +328,14 @@ impl Clients {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Callers {
-    /// Number of simulated API clients (0 to 20). These clients call the API inside the node,
-    /// without HTTP.
+    /// Number of simulated API clients (0 to 20). The simulated clients call the node's API
+    /// directly, without HTTP.
     pub count: u32,
     /// Time between two API calls of one client.
     pub every: SpanRange,
-    /// Number of objects of each type that the API clients use (1 to 20). With fewer objects, more
-    /// API calls conflict with each other.
+    /// The number of devices that the API clients read and modify (1 to 20). The clients also use
+    /// the same number of gateways, applications and downlink queues. With fewer resources, two API
+    /// calls are more likely to access the same resource and conflict.
     pub keys: u32,
 }
 
@@ -331,23 +345,24 @@ impl Default for Callers {
     }
 }
 
-/// The table `[workload]` of a scenario, which sets what devices and applications send.
+/// The `[workload]` table of a scenario, which configures the traffic from devices and
+/// applications.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Workload {
     /// Time between two uplinks of a device, chosen at random each time.
     pub uplink_every: SpanRange,
-    /// Share of uplinks for which a device requests an acknowledgement (confirmed uplinks).
+    /// Fraction of uplinks for which a device requests an acknowledgement (confirmed uplinks).
     pub confirmed: Share,
     /// Maximum number of transmissions of a confirmed uplink (1 to 8).
     pub tries: u8,
     /// Time between two downlinks that the application queues for a device. By default, the
     /// application queues no downlinks.
     pub downlink_every: Option<SpanRange>,
-    /// Share of queued downlinks that the application tries to cancel soon afterwards.
+    /// Fraction of queued downlinks that the application tries to cancel soon afterwards.
     pub cancel: Share,
-    /// Time after which a device joins again by itself. By default, devices never join again by
-    /// themselves.
+    /// Interval after which a device spontaneously sends a new join-request. By default, devices
+    /// never rejoin spontaneously.
     pub rejoin_every: Option<SpanRange>,
 }
 
@@ -364,35 +379,37 @@ impl Default for Workload {
     }
 }
 
-/// The table `[expect]` of a scenario: minimum numbers of events that a run must reach. By default,
-/// every minimum is 0.
+/// The table `[expect]` of a scenario, which sets minimum counts that a run must reach in order to
+/// pass. By default, every minimum is 0.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Expect {
-    /// Minimum number of devices that have joined.
+    /// At least this many devices must join during the run.
     pub joined: u32,
-    /// Minimum number of uplinks in the server's event log.
+    /// The server's event log must contain at least this many uplinks.
     pub accepted: u32,
-    /// Minimum number of uplinks that MQTT clients have received, counted once for each client.
+    /// The run passes only if MQTT clients receive at least this many uplinks in total. An uplink
+    /// that reaches two clients counts as two deliveries.
     pub delivered: u32,
-    /// Minimum number of confirmed uplinks whose acknowledgement the device has received.
+    /// Devices must receive an acknowledgement for at least this many confirmed uplinks.
     pub acknowledged: u32,
-    /// Minimum number of application downlinks that their device has received.
+    /// Devices must receive at least this many application downlinks in total.
     pub downlinks: u32,
-    /// Minimum number of node restarts.
+    /// The run must include at least this many node restarts.
     pub restarts: u32,
-    /// Minimum number of API calls that were answered.
+    /// The server must answer at least this many API calls.
     pub calls: u32,
-    /// Minimum number of nodes that left the cluster or were removed, and whose disks were emptied
-    /// afterwards.
+    /// The run passes only if at least this many nodes drop out of the cluster and have their disks
+    /// wiped. A node can drop out by leaving or by being removed.
     pub departed: u32,
-    /// Minimum number of nodes that joined the cluster again after they had left it.
+    /// The run passes only if at least this many nodes leave the cluster and later rejoin it.
     pub readmitted: u32,
-    /// Names of rare situations, called marks, that the run must have reached. The command `cargo
-    /// sim marks` lists all marks.
+    /// Names of edge cases that the run must trigger in order to pass. Run `cargo sim marks` to
+    /// list all the edge cases that the simulator can detect.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub marks: Vec<String>,
-    /// Names of marks that the run must not have reached.
+    /// Names of edge cases that must not occur. The run fails if it triggers any of the listed
+    /// cases.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub never: Vec<String>,
 }
@@ -401,12 +418,14 @@ pub struct Expect {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Bounds {
-    /// Maximum time from the start of a node until it serves gateways and clients (invariant V1).
+    /// Maximum time that a node can take from boot until it serves gateways and clients (invariant
+    /// V1).
     pub ready_within: Span,
-    /// Maximum number of tries for each step of the final test with a new device. The steps are a
-    /// join, an acknowledged uplink and a downlink (invariant V7).
+    /// After the faults have ended, the simulator runs a health check on the server. This setting
+    /// limits how many times the simulator tries each step of the health check. To pass the check,
+    /// a new device must join, get an uplink acknowledged, and receive a downlink (invariant V7).
     pub probe_tries: u32,
-    /// Time without faults after which the server must not miss any receive window (invariant V5).
+    /// After this long without faults, the server must not miss any receive window (invariant V5).
     pub calm: Span,
     /// Maximum memory of the whole simulation in MiB (invariant S21).
     pub memory_mib: u32,

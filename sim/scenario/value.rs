@@ -1,5 +1,5 @@
-//! The types of the values in a scenario file: durations, numbers, ranges and shares. Each value is
-//! written in the format in which it can be read again.
+//! The types of the values in a scenario file: durations, numbers, ranges and fractions. Every
+//! value can be serialized and parsed back without loss.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -23,21 +23,21 @@ const SPAN_PATTERN: &str = r"[0-9]+(\.[0-9]+)? *(us|ms|s|m|h)";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span(pub Duration);
 
-/// A duration such as `"5s"`, or a range such as `"20s..80s"`. From a range, each seed chooses one
-/// duration at random.
+/// A duration such as `"5s"`, or a range such as `"20s..80s"`. If a range is given, each simulation
+/// run picks a random duration within it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpanRange(pub Range<Duration>);
 
-/// A number such as `7`, or a range such as `"1..400"`, which includes both ends. From a range,
-/// each seed chooses one number at random.
+/// A number such as `7`, or a range such as `"1..400"`, which includes both ends. If a range is
+/// given, each simulation run picks a random number within it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Numbers(pub RangeInclusive<u64>);
 
-/// A probability or a share, from 0 to 1.
+/// A probability or a fraction, from 0 to 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Share(pub f64);
 
-/// Why a text in a scenario file is not a valid value.
+/// The reason why a string in a scenario file is not a valid value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum ValueError {
     #[error("`{0}` is not a duration: write a number and us, ms, s, m or h, as in \"1.5s\"")]
@@ -88,9 +88,9 @@ fn parse_numbers(text: &str) -> Result<RangeInclusive<u64>, ValueError> {
 }
 
 impl fmt::Display for Span {
-    /// Writes the duration in the largest unit that needs no fraction. If every unit needs a
-    /// fraction, writes seconds with nine decimals. The written text can be read again without
-    /// loss.
+    /// Formats the duration using the largest unit that divides it evenly, for example `2m` or
+    /// `90s`. A duration that is not a whole number of microseconds is formatted as seconds with
+    /// nine decimal places. The output can be parsed back without loss.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nanos = self.0.as_nanos();
         let units = [("h", 3_600_000_000_000), ("m", 60_000_000_000), ("s", 1_000_000_000)];
@@ -156,8 +156,8 @@ impl<T> Visitor<'_> for Text<T> {
     }
 }
 
-/// Converts a number or a range from a scenario file. A range is a string in quotes, and a single
-/// number needs no quotes.
+/// Converts a number or a range from a scenario file. In the TOML file, a range must be quoted
+/// (`"1..400"`), but a single number can be written without quotes.
 struct NumbersText;
 
 impl Visitor<'_> for NumbersText {

@@ -1,14 +1,18 @@
 //! Checks at the end of a run that the nodes have stored the same event log and the same state
 //! (invariant S10).
 //!
-//! The simulator compares each node's disk with a common log, because no single disk shows what the
-//! cluster has decided. The last entries of a node's log may exist on only one disk. A node that
-//! has received a snapshot lacks the first entries on its disk. The common log contains all entries
-//! that any node has applied. Among the nodes that must recover, the node with the longest log
-//! provides the last entries of the common log.
+//! There might be no disk that holds the complete Raft log. The newest Raft log entries might not
+//! have been replicated yet, so they might exist on just one disk. A node that has installed a
+//! snapshot does not have the Raft log entries that precede the snapshot. The simulator therefore
+//! assembles a complete Raft log, the reference log, and compares each disk with it. The simulator
+//! first collects all Raft log entries that any node has applied. The newest entries might not have
+//! been applied yet, so the simulator copies them from a node's disk. The simulator guarantees that
+//! a majority of the nodes (the "core") can recover from the injected faults. Within that majority,
+//! the node with the longest Raft log supplies the newest entries.
 //!
-//! A disk may contain only a part of the common log, but this part must be identical. Every event
-//! that the API has returned must exist on the disks of the nodes that must recover.
+//! Missing Raft log entries on a disk are not an error. However, the entries that a disk does
+//! contain must match the log that the simulator has assembled. The simulator also checks that each
+//! core node has stored every event that the API returned.
 
 use std::time::Duration;
 
@@ -23,15 +27,15 @@ use crate::clocks::virtual_now;
 use crate::oracle::Fact;
 use crate::runtime::sleep_virtual;
 
-/// Pause between two comparisons of the nodes' event logs.
+/// Interval between two comparisons of the nodes' event logs.
 const LOOKS: Duration = Duration::from_millis(500);
 
-/// Time from the moment when all nodes serve until their route tables must be equal.
+/// Time limit for the nodes' MQTT routing tables to converge after all nodes have started serving.
 const ROUTES_WITHIN: Duration = Duration::from_secs(5);
 
-/// The log with which the simulator compares all disks.
+/// The reference Raft log against which the simulator checks every disk.
 struct Truth {
-    /// The node whose log provides the last entries of the common log.
+    /// Name of the node from which the newest log entries were copied.
     told_by: String,
     ledger: Ledger,
     /// True if the log combines entries from several nodes.
@@ -39,13 +43,13 @@ struct Truth {
 }
 
 impl World {
-    /// Returns the machines whose nodes are named in `core`.
+    /// Returns the simulated machines of the given nodes.
     pub(super) fn machines_of(&self, core: &[String]) -> Vec<Machine> {
         let inside = |machine: &&Machine| core.iter().any(|name| name == machine.name());
         self.machines.iter().filter(inside).cloned().collect()
     }
 
-    /// Waits until the API of all nodes in `core` returns the same event log. If the event logs
+    /// Waits until the given nodes all return the same event log from their APIs. If the event logs
     /// still differ after `limit`, the function reports a violation.
     pub(super) async fn agree(&self, core: &[String], limit: Duration) {
         if self.machines.len() == 1 {
@@ -61,8 +65,8 @@ impl World {
         }
     }
 
-    /// Waits until each node in `core` has an exact copy of the MQTT routes of the others
-    /// (invariant V2).
+    /// Waits until the MQTT routing tables of the given nodes have converged. Each node must have
+    /// an exact copy of the other nodes' MQTT routes (invariant V2).
     pub(super) async fn agree_on_routes(&self, core: &[String]) -> Result<(), String> {
         let nodes = self.machines_of(core);
         let [first, _, ..] = &nodes[..] else { return Ok(()) };
@@ -103,7 +107,7 @@ impl World {
         Ok(())
     }
 
-    /// Permanently cuts the power of all nodes, and checks their disks.
+    /// Powers off all nodes for good, and then inspects the data left on their simulated disks.
     ///
     /// * `shown`: the event log that the API has returned.
     pub(super) fn audit(&self, core: &[String], shown: &[EventItem]) {
@@ -138,8 +142,9 @@ impl World {
         }
     }
 
-    /// Returns the log with which the simulator compares all disks. A single node is compared with
-    /// its own log, and a cluster with the common log of all nodes.
+    /// Builds the reference Raft log against which the simulator checks every disk. In a
+    /// single-node cluster, the function returns that node's own Raft log. In a multi-node cluster,
+    /// the function merges the Raft log entries of all nodes.
     fn truth(&self, core: &[String]) -> Result<Truth, String> {
         if let [machine] = self.machines.as_slice() {
             let told_by = machine.name().to_owned();

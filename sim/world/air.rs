@@ -12,7 +12,7 @@ use super::witness::Carried;
 pub(super) struct Flying {
     pub(super) frame: OnAir,
     pub(super) carried: Arc<Carried>,
-    /// Describes the frame in the trace.
+    /// The text that the simulation trace prints for this frame.
     pub(super) told: String,
     /// The index of the device that sends the frame.
     pub(super) sender: usize,
@@ -24,8 +24,8 @@ pub(super) struct Flying {
 /// All frames that devices are currently sending.
 #[derive(Default)]
 pub(super) struct Air {
-    /// The frames, ordered by the time at which they end. Frames that end at the same time are
-    /// ordered by the time at which they began.
+    /// The frames, ordered by the time at which their transmission ends. Ties are ordered by the
+    /// time at which the transmission began.
     flying: BTreeMap<(Instant, u64), Flying>,
     number: u64,
 }
@@ -51,19 +51,19 @@ impl Air {
         self.flying.insert(key, Flying { frame, carried, told, sender, broken });
     }
 
-    /// Records that a device has stopped before the end of its frame, so that no gateway can read
-    /// the frame.
+    /// Records that a device was interrupted in the middle of a transmission. No gateway can decode
+    /// the incomplete frame.
     pub(super) fn interrupt(&mut self, sender: usize) {
         let own = self.flying.values_mut().filter(|flying| flying.sender == sender);
         own.for_each(|flying| flying.broken = true);
     }
 
-    /// Returns the time at which the next frame ends.
+    /// Returns the earliest time at which an ongoing transmission ends.
     pub(super) fn next(&self) -> Option<Instant> {
         self.flying.keys().next().map(|(at, _)| *at)
     }
 
-    /// Removes and returns the next frame that has ended.
+    /// Removes and returns the next frame whose transmission is complete at `now`.
     pub(super) fn land(&mut self, now: Instant) -> Option<Flying> {
         let first = self.flying.first_entry().filter(|first| first.key().0 <= now)?;
         Some(first.remove())

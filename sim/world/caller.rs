@@ -1,14 +1,16 @@
 //! Simulates API clients that read and change the same few objects at the same time.
-//! [`crate::history`] checks whether the answers are consistent.
+//! [`crate::history`] checks whether the API's responses are linearizable.
 //!
-//! The rest of the run does not use these test objects. The test objects are devices that never
-//! send, gateways that never receive anything, applications without devices, and downlink queues.
-//! For each call, a client selects a pause, a node, an object and an operation at random. The call
-//! and the answer take random times, and an answer can get lost. Each client has its own random
-//! generator.
+//! The clients use their own test devices, gateways, applications and downlink queues. Nothing else
+//! in the simulation touches these test objects. The test objects exist only as database records:
+//! the devices and gateways have no radio traffic, and the applications are empty. A client waits
+//! for a random time, and then asks a random node to perform a random operation on a random test
+//! object. The simulated network delays each request and each response by a random amount, and
+//! occasionally loses a response. Each client has its own random number generator.
 //!
-//! A [`Shelf`] is a list of test objects, and [`Caller::run`] makes the calls of one client.
-//! [`door_of`] returns a function that calls the API of one node.
+//! The type [`Shelf`] lists the test devices, gateways, applications and queues that all API
+//! clients operate on. [`Caller::run`] runs one client. [`door_of`] returns a function that calls
+//! the API of one node.
 
 mod errand;
 #[cfg(test)]
@@ -34,28 +36,30 @@ use crate::running::Running;
 use crate::runtime::{MadsimRuntime, held, sleep_virtual};
 use errand::Thing;
 
-/// How long a client waits for the answer to an API call.
+/// How long a client waits for the response to an API call.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Range of the random network delay for an API call, and for its answer.
+/// Each API request and each response is delayed by a random time in this range.
 const WAY: Range<Duration> = Duration::ZERO..Duration::from_millis(4);
-/// Share of answers that get lost on the way to the client.
+/// Fraction of API responses that are lost on the way to the client.
 const LOST: f64 = 0.01;
-/// Number of recently queued downlinks from which a client selects one to cancel.
+/// A client that wants to cancel a downlink chooses among the most recently queued ones. This
+/// constant is the maximum number of candidates.
 const RECENT_MAX: usize = 8;
 /// Name of the application and of the device profile that the test devices use.
 const SHELF: &str = "shelf";
-/// The EUIs of the test devices and test gateways, and of no others, begin with the bytes 5E1F.
+/// The EUI prefix 5E1F, which is reserved for the API clients' test devices and test gateways.
 const EUI: u64 = 0x5E1F_0000_0000_0000;
 
-/// An API call that has no answer yet.
+/// An API call whose response is pending.
 pub(super) type Calling = Pin<Box<dyn Future<Output = CallReply> + Send>>;
 /// A function that calls the API of a node. The function returns `None` while the node is not
 /// running.
 pub(super) type Door = Arc<dyn Fn(Operation) -> Option<Calling> + Send + Sync>;
 
-/// Returns a function that calls a node's API with the rights of a local user.
+/// Returns a function that calls a node's API. The calls authenticate as `Credentials::Local`.
 ///
-/// * `running`: returns a handle to the node, or `None` if the node is not running.
+/// * `running`: a closure that looks up the node's handle. The closure returns `None` if the node
+///   is not running.
 pub(super) fn door_of(running: impl Fn() -> Option<Running> + Send + Sync + 'static) -> Door {
     Arc::new(move |operation| {
         let node = running()?;
@@ -68,7 +72,7 @@ pub(super) fn any_of(doors: Vec<Door>) -> Door {
     Arc::new(move |operation| doors.iter().find_map(|door| door(operation.clone())))
 }
 
-/// Number of test objects of each kind.
+/// How many test objects of each kind the API clients work on.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sizes {
     /// Number of devices that the clients create, change and delete.
@@ -77,17 +81,18 @@ pub(super) struct Sizes {
     pub gateways: u8,
     /// Number of applications that the clients create, change and delete.
     pub applications: u8,
-    /// Number of devices whose downlink queues the clients change, but which the clients never
-    /// delete.
+    /// Number of downlink queues on which the clients perform operations. Each queue belongs to a
+    /// device that is never deleted.
     pub queues: u8,
 }
 
-/// The names of the latest downlinks that were queued for one device.
+/// The downlinks that were most recently queued for one device, each identified by its unique
+/// payload text.
 #[derive(Debug)]
 struct Recent(Mutex<VecDeque<String>>);
 
-/// The test objects that the simulated API clients read and change. Clones refer to the same
-/// objects.
+/// The test objects that the simulated API clients read and change. They are devices, gateways,
+/// applications and downlink queues. Clones share the same list.
 #[derive(Clone, Debug)]
 pub(super) struct Shelf {
     things: Arc<[(Thing, Recent)]>,
@@ -96,7 +101,8 @@ pub(super) struct Shelf {
 impl Shelf {
     /// Creates a list of test objects.
     ///
-    /// * `sizes`: the number of objects of each kind, with at least one object in total.
+    /// * `sizes`: how many devices, gateways, applications and downlink queues to list. At least
+    ///   one of the four counts must be nonzero.
     pub(super) fn new(sizes: Sizes) -> Self {
         let eui = |kind: u64, number: u8| (EUI | kind << 16 | u64::from(number)).to_be_bytes();
         let device = |number| Thing::Device(DevEui::from_be_bytes(eui(1, number)));
@@ -114,7 +120,7 @@ impl Shelf {
 
     /// Registers the test objects that must exist before the first call.
     ///
-    /// * Errors: the error text of a node that refuses an operation.
+    /// * Errors: the error message of a node that rejects an operation.
     pub(super) async fn prepare(&self, door: &Door) -> Result<(), String> {
         let tenant_id = super::operator::TENANT.to_owned();
         let name = SHELF.to_owned();
@@ -132,7 +138,9 @@ impl Shelf {
     }
 }
 
-/// The random values that determine one API call. Each call uses the same number of random values.
+/// The randomly chosen parameters of one API call. The parameters include the target node, the
+/// operation and the network delays. All fields are generated for every call, even if some are not
+/// needed. Each call therefore consumes the same amount of randomness.
 struct Draw {
     pause: Duration,
     door: u64,
@@ -186,10 +194,12 @@ impl<H> std::fmt::Debug for Caller<H> {
 impl<H: FnMut(HistoryEvent)> Caller<H> {
     /// Creates the client with the index `number`.
     ///
-    /// * `pause`: the range of the random pause before each call.
-    /// * `doors`: one function per node, which calls the node's API. The client first tries a
-    ///   random node, and then the next ones until it finds a running node.
-    /// * `hear`: called with an event at the start and at the end of each API call.
+    /// * `pause`: the minimum and maximum time that the client waits before each call.
+    /// * `doors`: the callbacks for calling the API, one per node. Each callback sends an API call
+    ///   to its node. The client first tries a random node, and then the next ones until it finds a
+    ///   running node.
+    /// * `hear`: a callback that receives a `HistoryEvent` when an API call begins and when it
+    ///   ends.
     pub(super) fn new(
         seed: Seed,
         number: u32,
@@ -204,8 +214,8 @@ impl<H: FnMut(HistoryEvent)> Caller<H> {
         Self { name, number, calls: 0, pause, dice, shelf, doors, hear }
     }
 
-    /// Makes API calls until the simulated time `end`. A call that has begun before `end` is still
-    /// completed.
+    /// Makes API calls until the simulated time `end`. If a call is in flight at that deadline, the
+    /// client waits for the response or the timeout before returning.
     pub(super) async fn run(mut self, end: Duration) {
         loop {
             let draw = Draw::of(&mut self.dice, &self.pause);
@@ -244,8 +254,9 @@ impl<H: FnMut(HistoryEvent)> Caller<H> {
         (self.hear)(HistoryEvent::Returned { call, at: virtual_now(), answer });
     }
 
-    /// Selects the operation of an API call. Each written value is unique, because it contains the
-    /// client's name and the number of the call.
+    /// Chooses what an API call does to the test object, for example read, update or delete it.
+    /// Each written value is unique, because it contains the client's name and the call's sequence
+    /// number.
     fn question(&self, thing: &Thing, recent: &Recent, draw: &Draw) -> Question {
         let value = format!("{}.{}", self.name, self.calls);
         if !thing.is_queue() {

@@ -1,9 +1,10 @@
-//! Measures the memory and the tasks of the nodes, and counts the datagrams that they receive.
+//! Measures the nodes' memory usage and task counts, and counts the datagrams that the nodes
+//! receive.
 //!
-//! Invariant S21 limits the memory and the number of tasks. A node must count each datagram from a
-//! gateway in its metric `tern_gateway_datagrams_total`. The metric has a separate value for each
-//! kind of datagram, for example for malformed datagrams. The sum of the metric's values must equal
-//! the number of datagrams that the network has delivered to the node.
+//! Memory usage and task counts must stay within fixed limits (invariant S21). A node must count
+//! each datagram from a gateway in its metric `tern_gateway_datagrams_total`. The metric has a
+//! separate counter for each kind of datagram, including malformed datagrams. Together, a node's
+//! datagram counters must add up to the number of datagrams that the network has delivered to it.
 
 use std::time::Duration;
 
@@ -17,17 +18,20 @@ use super::record::Record;
 use crate::net::Net;
 use crate::runtime::sleep_virtual;
 
-/// Pause between two checks of a node's datagram metric.
+/// Interval between checks of a node's datagram counters.
 const COUNT_EVERY: Duration = Duration::from_secs(5);
-/// If a node receives no datagram for this time, it has counted all earlier datagrams.
+/// The simulator waits this long before reading a node's metrics, so that the node can finish
+/// processing the datagrams it has received. If another datagram arrives in the meantime, the
+/// metrics might not include it yet, so the simulator retries the check.
 const QUIET: Duration = Duration::from_millis(50);
-/// Maximum number of attempts in one check of the datagram metric. An attempt fails if a datagram
-/// arrives in the middle of the comparison.
+/// The maximum number of attempts to get a stable reading of a node's datagram counters. The check
+/// has to be repeated if a new datagram arrives while the simulator is reading the node's metrics.
 const LOOKS: u32 = 20;
 /// Name of the metric that counts the datagrams from gateways.
 const DATAGRAMS: &str = "tern_gateway_datagrams_total";
 
-/// Regularly checks that a node has counted all datagrams that the network has delivered to it.
+/// Periodically checks that a node's metrics count every datagram that the network has delivered to
+/// the node.
 pub(super) async fn count_datagrams(machine: Machine, operator: Operator, record: Record) {
     loop {
         sleep_virtual(COUNT_EVERY).await;
@@ -39,8 +43,9 @@ pub(super) async fn count_datagrams(machine: Machine, operator: Operator, record
     }
 }
 
-/// Compares a node's datagram metric with the number of datagrams that the network has delivered.
-/// Returns `false` if a datagram arrived in the middle of the comparison.
+/// Checks that the number of received datagrams in a node's metrics equals the number that the
+/// network delivered. Returns `false` if the caller should retry. A retry is needed if a datagram
+/// arrived or the node restarted during the check.
 async fn compare(machine: &Machine, operator: &Operator, record: &Record) -> bool {
     let net = Net::current();
     let arrived = || net.delivered_to(machine.id(), PORT_GATEWAYS);
@@ -48,8 +53,8 @@ async fn compare(machine: &Machine, operator: &Operator, record: &Record) -> boo
         // No node is running, so there is nothing to compare.
         return true;
     }
-    // After a pause, a node may still have old datagrams in its queue. The node handles all old
-    // datagrams before it answers this API call.
+    // A node that was paused might have a backlog of datagrams. The node processes all queued
+    // datagrams before it responds to this API call.
     if operator.call(Operation::GetMetrics).await.is_err() {
         return true;
     }
@@ -89,13 +94,13 @@ fn total(families: &[Metric]) -> Option<u64> {
     Some(sum)
 }
 
-/// Returns the number of asynchronous tasks of a machine's node.
+/// Returns the number of async tasks that are running on a simulated machine.
 pub(super) fn tasks_of(machine: &Machine) -> usize {
     let by_host = Handle::current().metrics().num_tasks_by_node();
     by_host.get(machine.name()).copied().unwrap_or(0)
 }
 
-/// Returns how many unregistered gateways a node remembers, or `None` if the node does not answer.
+/// Returns how many unregistered gateways a node remembers, or `None` if the node does not respond.
 pub(super) async fn strangers_of(operator: &Operator) -> Option<usize> {
     match operator.call(Operation::ListUnknownGateways).await {
         Ok(Outcome::UnknownGateways(list)) => Some(list.result.len()),

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 pub struct Counts {
     /// Number of devices that have joined at least once.
     pub joined: u32,
-    /// Number of data frames that devices have sent, without repetitions.
+    /// Number of data frames that devices have sent, not counting retransmissions.
     pub uplinks: u32,
-    /// Number of data frames that devices have sent, including repetitions.
+    /// Number of data frames that devices have sent, including retransmissions.
     pub transmissions: u32,
     /// Number of uplinks in the event log.
     pub accepted: u32,
@@ -24,12 +24,12 @@ pub struct Counts {
     pub downlinks: u32,
     /// Number of node restarts.
     pub restarts: u32,
-    /// Number of API calls that got an answer.
+    /// Number of API calls that received a response.
     pub calls: u32,
-    /// How often a node has left the cluster or was removed from it.
+    /// Number of times that a node has left the cluster or has been removed from it.
     #[serde(default)]
     pub departed: u32,
-    /// How often a removed node has become a member of the cluster again.
+    /// Number of times that a removed node has rejoined the cluster.
     #[serde(default)]
     pub readmitted: u32,
 }

@@ -1,7 +1,8 @@
-//! A source of addresses that is often wrong, for nodes that use discovery.
+//! Simulates an unreliable discovery service, in which nodes look up the addresses of their peers.
 //!
-//! Real name servers and API servers answer from caches, so each node gets answers of its own. An
-//! answer can fail, lack nodes, and contain addresses at which no node listens.
+//! Each node gets different lookup results, because real DNS servers and API servers respond from
+//! caches that can disagree. A simulated lookup can fail, omit nodes, or return an address on which
+//! no node listens.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -14,20 +15,23 @@ use super::places::Places;
 use crate::dice::Dice;
 use crate::runtime::sleep_virtual;
 
-/// Time between two answers.
+/// Interval between simulated discovery lookups.
 const ANSWER_EVERY: Duration = Duration::from_secs(1);
-/// After a node's start, up to this many answers are empty.
+/// After a node boots, its first few discovery lookups return no addresses. The number of lookups
+/// that return no addresses is chosen at random from `0..EMPTY_MAX`.
 const EMPTY_MAX: u64 = 12;
-/// Share of the answers that fail.
+/// Probability that a discovery lookup fails.
 const FAILS: f64 = 0.05;
-/// Chance that an answer contains a certain node.
+/// Probability that any given address is included in the result of a discovery lookup.
 const LISTS: f64 = 0.6;
-/// An address that no node has.
+/// An IP address that belongs to no node. Discovery lookups sometimes return this address, to
+/// simulate a stale entry.
 const STALE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 7, 200));
 
-/// Posts answers to the board of one node, until the node's process ends.
+/// Periodically simulates a lookup of peer addresses for one node. Each lookup result is passed to
+/// the node through the `board` argument. Runs until the node's process exits.
 ///
-/// * `address`: makes the address of a node from its IP address.
+/// * `address`: converts a node's IP address into its peer address.
 pub(super) async fn answer(
     board: Board,
     places: Places,

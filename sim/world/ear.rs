@@ -1,8 +1,10 @@
 //! Checks that the nodes' log lines contain no secret (invariant S14).
 //!
-//! The check is a small `tracing` subscriber, which prints nothing and does not influence the run.
-//! Log lines of Tern's own crates are checked at every level. Log lines of libraries are checked
-//! only at the levels INFO, WARN and ERROR, because operators do not enable lower levels.
+//! A small `tracing` subscriber scans the log lines. The subscriber prints nothing and does not
+//! affect the run. Log lines from Tern's own crates are searched for secrets at every log level.
+//! Log lines from third-party libraries are searched for secrets only at the levels INFO, WARN and
+//! ERROR. The libraries' DEBUG and TRACE output is ignored, because operators are not expected to
+//! enable it.
 
 use std::fmt::{Debug, Write as _};
 
@@ -12,9 +14,11 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use super::record::Record;
 
-/// The lowest level at which the log lines of libraries are checked.
+/// The log level filter for third-party libraries. Messages that are more verbose than this level
+/// are not searched for secrets.
 const LIBRARIES: Level = Level::INFO;
-/// Log lines of this crate are ignored, because they come from the simulator and not from a node.
+/// Name of the simulator's executor crate. The executor's log lines are ignored, because they do
+/// not come from a node.
 const EXECUTOR: &str = "madsim";
 /// The names of Tern's own crates that run in a node.
 const OWN: [&str; 8] = ["clock", "lorawan", "mqtt", "gateway", "mac", "store", "node", "host"];

@@ -1,17 +1,19 @@
 //! Simulates the radio transmissions between devices and gateways.
 //!
-//! A gateway receives a device's frame at the moment when the frame ends. A device receives a
-//! gateway's frame at the moment when the frame begins. A gateway misses some frames at random, and
-//! all frames while it is sending. If two frames with the same frequency and data rate overlap, no
-//! gateway can read them.
+//! The simulator delivers an uplink to the gateways when its transmission ends. The simulator
+//! delivers a downlink to the listening devices as soon as its transmission begins. A gateway
+//! misses some uplinks at random, and misses every uplink while it is transmitting. If two uplinks
+//! with the same frequency and data rate overlap in time, no gateway can decode either of them.
 //!
-//! [`Field::step`] executes all actions that are due, and returns the time of the next action.
-//! Other modules must change devices and gateways through [`Field`], which also updates the timers
-//! and the receive windows. The clocks of devices and gateways show the exact simulated time.
+//! The struct [`Field`] holds all simulated devices and gateways. [`Field::step`] runs every device
+//! or gateway action that is due, and returns the time of the next action. The [`Field`] methods
+//! update the timers and receive windows after each change. Other modules must therefore use these
+//! methods to modify a device or gateway. The clocks of devices and gateways do not drift from the
+//! simulated time.
 //!
-//! The computing time depends on the number of events, not on the number of devices. All devices
-//! and gateways share one queue of timers. For a gateway's frame, the simulator examines only the
-//! devices that open a receive window at this moment.
+//! The CPU time of the radio simulation depends on the number of events, not on the number of
+//! devices. All devices and gateways share one queue of timers. When a gateway transmits a
+//! downlink, the simulator considers only the devices whose receive window opens at that moment.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -30,16 +32,18 @@ use super::timers::Timers;
 use crate::clocks::virtual_now;
 use crate::oracle::Fact;
 
-/// Returns the current simulated time in the type that devices and gateways use.
+/// Returns the current simulated time as an `Instant`, the type that simulated devices and gateways
+/// use.
 pub(super) fn world_now() -> Instant {
     Instant::from_micros(u64::try_from(virtual_now().as_micros()).unwrap_or(u64::MAX))
 }
 
-/// The owner of a timer. Timers that are due at the same time fire in the order of the enum's
-/// variants.
+/// Identifies what a timer wakes up: the radio channel, a gateway or a device. Timers that are due
+/// at the same time fire in the order of the enum's variants.
 ///
-/// A gateway still receives a frame that ends exactly when the gateway begins to send. A device
-/// still receives a frame that begins exactly when the device opens its receive window.
+/// The order matters for ties. If an uplink ends just as a gateway starts transmitting, the gateway
+/// receives the uplink. If a downlink begins just as a device's receive window opens, the device
+/// receives the downlink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Who {
     Air,
@@ -53,7 +57,8 @@ pub(super) struct Field {
     gates: Vec<Gate>,
     air: Air,
     timers: Timers<Who>,
-    /// The opening times of all receive windows, each with the index of the device.
+    /// The receive windows of all devices. Each entry holds the time at which a window opens, and
+    /// the device's index in the `motes` vector.
     windows: BTreeSet<(Instant, usize)>,
     /// The opening times of the two receive windows of each device.
     own_windows: Vec<[Option<Instant>; 2]>,
@@ -90,7 +95,7 @@ impl Field {
         }
     }
 
-    /// Returns the time of the next planned action of a device or gateway.
+    /// Returns the time of the next scheduled action of any device or gateway.
     pub(super) fn due(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| at)
     }
@@ -116,7 +121,7 @@ impl Field {
         None
     }
 
-    /// Delivers each device frame that has just ended to all gateways.
+    /// Gives each gateway a chance to receive the uplinks whose transmission has just ended.
     fn land(&mut self, now: Instant) {
         while let Some(flying) = self.air.land(now) {
             for place in 0..self.gates.len() {
@@ -129,7 +134,8 @@ impl Field {
         self.timers.arm(Who::Air, self.air.next());
     }
 
-    /// Executes the actions that a gateway's packet forwarder has decided, such as sending a frame.
+    /// Carries out the actions that a gateway's packet forwarder has requested, such as
+    /// transmitting a frame.
     fn settle_gate(&mut self, now: Instant, place: usize) {
         while let Some(effect) = self.gates[place].forwarder.poll_effect() {
             let gate = &mut self.gates[place];
@@ -150,8 +156,8 @@ impl Field {
         self.timers.arm(Who::Gate(place), self.gates[place].due(now));
     }
 
-    /// Starts to send a gateway's frame. The frame can reach the devices that open a receive window
-    /// at this moment.
+    /// Starts transmitting a downlink from a gateway. Only devices whose receive window opens at
+    /// this moment can receive the downlink.
     fn radiate(&mut self, now: Instant, place: usize, frame: &OnAir) {
         let gate = &mut self.gates[place];
         self.record.note(gate.name(), &format!("radiates {} bytes", frame.phy_payload.len()));
@@ -166,7 +172,8 @@ impl Field {
         }
     }
 
-    /// Starts to send the frames of a device, and updates the device's timer and receive windows.
+    /// Starts transmitting a device's pending frames, and updates the device's timer and receive
+    /// windows.
     fn settle_mote(&mut self, now: Instant, place: usize) {
         while let Some((frame, carried)) = self.motes[place].poll_frame(now) {
             self.air.lift(place, frame, carried);
@@ -243,33 +250,34 @@ impl Field {
         self.settle_gate(now, place);
     }
 
-    /// Makes a gateway send its datagrams to other nodes than before.
+    /// Reroutes a gateway's uplink traffic and downlink traffic, each to a newly chosen node.
     pub(super) fn hop(&mut self, now: Instant, place: usize) {
         self.gates[place].hop(&self.record);
         self.settle_gate(now, place);
     }
 
-    /// Restarts a device. A restart interrupts the frame that the device is sending.
+    /// Restarts a device. If the device is transmitting a frame, the restart aborts the
+    /// transmission.
     pub(super) fn reboot(&mut self, now: Instant, place: usize, memory_lost: bool) {
         self.air.interrupt(place);
         self.motes[place].reboot(now, memory_lost);
         self.settle_mote(now, place);
     }
 
-    /// Makes all devices join again, each after a random delay of at most `within`.
+    /// Makes every device send a new join-request, each after a random delay of at most `within`.
     pub(super) fn join_storm(&mut self, now: Instant, within: Duration) {
         self.each_mote(now, |mote| mote.storm(now, within));
     }
 
-    /// Ends the workload, and stops the random loss of frames. From now on, gateways send datagrams
-    /// only to nodes in `core`.
+    /// Ends the workload, and stops the random loss of frames. After this call, gateways send
+    /// datagrams only to the given nodes. The simulator has healed the faults on these nodes.
     pub(super) fn rest(&mut self, now: Instant, core: &BTreeSet<NodeId>) {
         (self.gateways_hear, self.devices_hear, self.is_sparse) = (1.0, 1.0, false);
         self.each_gate(now, |gate, record| gate.rest(now, core, record));
         self.each_mote(now, Mote::rest);
     }
 
-    /// Returns whether any device is sending a frame or waiting for an answer.
+    /// Returns whether any device is transmitting a frame or waiting for a downlink.
     pub(super) fn is_busy(&self) -> bool {
         self.motes.iter().any(Mote::is_busy)
     }
@@ -280,8 +288,8 @@ impl Field {
         self.settle_mote(now, place);
     }
 
-    /// Returns whether a device is busy, and how many joins, acknowledgements and downlinks it has
-    /// had.
+    /// Returns whether a device is transmitting or waiting for a downlink. Also returns the
+    /// device's counts of joins, acknowledgements and downlinks.
     pub(super) fn look(&self, place: usize) -> (bool, Outcomes) {
         let mote = &self.motes[place];
         (mote.is_busy(), mote.outcomes)

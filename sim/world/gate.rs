@@ -1,9 +1,10 @@
-//! Simulates a gateway with its power supply, its reception, its counter and its defects.
+//! Simulates a gateway, including its power supply, radio reception, timestamp counter and defects.
 //!
-//! [`radio::Forwarder`] implements the gateway protocol, and [`Line`] selects the nodes to which
-//! the gateway sends. Each gateway has separate random generators for its reception, its network
-//! connection and its counter. Each frame uses the same number of random values, even if the
-//! gateway has a defect.
+//! [`radio::Forwarder`] implements the gateway protocol. The gateway's network connection
+//! ([`Line`]) determines which nodes receive its datagrams. Each gateway has separate random number
+//! generators for its radio reception, its backhaul and its timestamp counter. Each frame consumes
+//! a fixed number of random values, so a gateway fault does not change the random choices for later
+//! frames.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -25,15 +26,17 @@ use crate::dice::{Dice, Seed};
 use crate::net::UdpSocket;
 use crate::oracle::Fact;
 
-/// Upper limit for the airtime of a frame. A frame with 255 bytes at SF12 stays below this limit.
+/// Upper limit for the airtime of a frame. Even a 255-byte frame at SF12 needs less airtime than
+/// this.
 const AIRTIME_MAX: Duration = Duration::from_secs(10);
-/// Maximum number of recent transmissions that a gateway remembers. During its own transmissions, a
-/// gateway receives nothing.
+/// Maximum number of recent transmissions that a gateway remembers. The simulator tracks
+/// transmissions because a gateway cannot receive while it is transmitting.
 const RADIATED_MAX: usize = 256;
-/// Maximum delay of a PULL_ACK. If the PULL_ACK comes later, the simulator assumes that no node
-/// knows the gateway's address.
+/// Maximum delay of a PULL_ACK. If a PULL_ACK does not arrive within this time, the gateway's
+/// PULL_DATA might have been lost. The simulator then assumes that no node can send downlinks to
+/// the gateway.
 const PULL_ACK_LATE: Duration = Duration::from_millis(500);
-/// Number of different values of a gateway's counter.
+/// Number of distinct values of a gateway's 32-bit timestamp counter.
 const COUNTER_VALUES: u64 = 1 << 32;
 
 /// The simulated defects of a gateway.
@@ -41,20 +44,22 @@ const COUNTER_VALUES: u64 = 1 << 32;
 pub(super) struct Trouble {
     /// True if the gateway has no power.
     pub(super) off: bool,
-    /// Share of frames that the gateway forwards a second time.
+    /// Fraction of frames that the gateway forwards a second time.
     pub(super) late_share: f64,
-    /// Delay between the first and the second copy of a frame.
+    /// Delay before the gateway forwards a frame for the second time.
     pub(super) late_by: Range<Duration>,
-    /// Share of the gateway's TX_ACKs that get lost.
+    /// Fraction of the gateway's TX_ACKs that get lost.
     pub(super) ack_lost: f64,
     /// The delay of the gateway's TX_ACKs.
     pub(super) ack_late: Range<Duration>,
-    /// Share of downlinks that the gateway refuses to send.
+    /// Fraction of downlinks that the gateway refuses to transmit.
     pub(super) refused: f64,
 }
 
 impl Trouble {
-    /// Returns the defects that the scenario sets for the whole run.
+    /// Reads the scenario's gateway settings, such as the fraction of TX_ACKs that get lost. These
+    /// settings apply to every gateway for the whole run, except while an injected fault overrides
+    /// them.
     pub(super) fn of(gateways: &Gateways) -> Self {
         let late = gateways.tx_ack_late.0;
         Self {
@@ -85,8 +90,8 @@ pub(super) struct Gate {
     radiated: Vec<(Instant, Instant)>,
     usual: Trouble,
     trouble: Trouble,
-    /// True if another gateway uses the same EUI. The field `is_twin` is true for the gateway that
-    /// wrongly uses the other gateway's EUI.
+    /// `has_twin` is true if another gateway uses the same EUI. `is_twin` is true if this gateway
+    /// was deliberately misconfigured with the EUI of `gw1`.
     has_twin: bool,
     is_twin: bool,
     wraps_after: Option<Duration>,
@@ -95,7 +100,7 @@ pub(super) struct Gate {
 }
 
 impl Gate {
-    /// Creates the gateway with the index `place` and switches it on.
+    /// Creates a gateway and switches it on. `place` is the gateway's index among all gateways.
     pub(super) fn new(
         scenario: &Scenario,
         seed: Seed,
@@ -151,20 +156,20 @@ impl Gate {
         self.line.address()
     }
 
-    /// Returns the time of the gateway's next planned action.
+    /// Returns the time of the gateway's next scheduled action.
     pub(super) fn due(&self, now: Instant) -> Option<Instant> {
         let forwarder = self.forwarder.poll_timeout(now).map(|(at, _)| at);
         forwarder.into_iter().chain(self.line.due()).min()
     }
 
-    /// Executes the gateway's planned actions that are due.
+    /// Runs the gateway's scheduled actions that are due.
     pub(super) fn handle_timeout(&mut self, now: Instant, record: &Record) {
         self.forwarder.handle_timeout(now);
         let moved = self.line.handle_timeout(now);
         self.tell_moved(moved, record);
     }
 
-    /// Makes the gateway send its datagrams to other nodes than before.
+    /// Picks a new node for the gateway's uplinks and, independently, a new node for its downlinks.
     pub(super) fn hop(&mut self, record: &Record) {
         let moved = [Socket::Up, Socket::Down].map(|socket| self.line.hop(socket));
         self.tell_moved(moved.into_iter().flatten(), record);
@@ -182,8 +187,8 @@ impl Gate {
         }
     }
 
-    /// Prepares the gateway for the start of the workload. Sets the gateway's counter so that it
-    /// overflows at the time that the scenario requires.
+    /// Prepares the gateway for the start of the workload. Sets the gateway's timestamp counter so
+    /// that it wraps around at the time that the scenario specifies.
     pub(super) fn begin(&mut self, now: Instant) {
         self.line.begin(now);
         if let Some(after) = self.wraps_after {
@@ -193,13 +198,14 @@ impl Gate {
         }
     }
 
-    /// Sends a datagram from one of the gateway's sockets to the node that this socket currently
-    /// uses.
+    /// Sends a datagram on the gateway's uplink socket or downlink socket. The datagram goes to
+    /// whichever node currently handles that socket's traffic.
     pub(super) fn send(&self, socket: Socket, bytes: &[u8]) {
         self.line.send(socket, bytes);
     }
 
-    /// Handles a received datagram, if it comes from the node to which the socket sends.
+    /// Handles a received datagram. The datagram is discarded unless it comes from the node that
+    /// the socket currently sends to.
     pub(super) fn receive(
         &mut self,
         now: Instant,
@@ -217,13 +223,15 @@ impl Gate {
         }
     }
 
-    /// Delivers a device's frame to the gateway at the end of the frame.
+    /// Delivers an uplink to the gateway when the uplink's transmission ends.
     ///
-    /// The gateway misses all frames that a collision has damaged, and all frames on other channels
-    /// than its own. The gateway also misses all frames while it is off or sending, and some frames
-    /// at random. Every call uses the same number of random values.
+    /// The gateway misses a frame if a collision has corrupted it, or if the gateway does not
+    /// listen on the frame's channel. The gateway also misses every frame while it is off or
+    /// transmitting, and misses some frames at random. Each call draws a fixed number of random
+    /// values, whether or not the gateway receives the frame.
     ///
-    /// * `chance`: the probability that the gateway receives an undamaged frame.
+    /// * `chance`: the probability that the gateway receives the frame, provided that nothing else
+    ///   prevents reception.
     pub(super) fn hear(&mut self, now: Instant, flying: &Flying, chance: f64, record: &Record) {
         let Flying { frame, carried, told, broken, .. } = flying;
         let heard = self.ears.chance(chance);
@@ -244,7 +252,8 @@ impl Gate {
         }
     }
 
-    /// Remembers when the gateway sends a frame, because it receives nothing during this time.
+    /// Records the period in which the gateway transmits a frame, because the gateway cannot
+    /// receive during that period.
     pub(super) fn radiates(&mut self, frame: &OnAir) {
         let over = frame.starts_at.saturating_sub(AIRTIME_MAX);
         self.radiated.retain(|(_, to)| *to > over);
@@ -259,8 +268,9 @@ impl Gate {
         self.radiated.iter().any(overlaps)
     }
 
-    /// Returns whether a node can currently answer through this gateway. A running node must know
-    /// the gateway's address, and the network between them must work.
+    /// Returns whether a node can currently send a downlink through this gateway. A downlink is
+    /// possible only if a running node knows the gateway's address and can reach it over the
+    /// network.
     fn is_live(&self, now: Instant) -> bool {
         let fresh = self.forwarder.keepalive() + PULL_ACK_LATE;
         let acked = self.forwarder.pull_acked_at();
@@ -290,8 +300,8 @@ impl Gate {
         self.trouble.clone()
     }
 
-    /// Restarts the packet forwarder and the concentrator, which sets the concentrator's counter to
-    /// 0.
+    /// Restarts the packet forwarder and the concentrator. The restart resets the concentrator's
+    /// timestamp counter to 0.
     pub(super) fn restart(&mut self, now: Instant, record: &Record) {
         if self.trouble.off {
             return;
@@ -304,11 +314,13 @@ impl Gate {
         record.fact(&self.name, "its counter starts anew", Fact::CounterReset { gateway });
     }
 
-    /// Makes the gateway reliable for the checks at the end of the run.
+    /// Makes the gateway reliable, in preparation for the checks at the end of the run.
     ///
-    /// The function removes the defects that the scenario sets for the whole run. Defects caused by
-    /// active faults remain. A gateway that wrongly uses another gateway's EUI is switched off.
-    /// From now on, the gateway sends datagrams only to nodes in `core`.
+    /// Turns off the scenario's baseline error rates, such as the share of lost TX_ACKs. Error
+    /// rates that were set by an injected fault stay as they are. If this gateway is a deliberately
+    /// misconfigured "twin" that uses another gateway's EUI, it is powered off. After this call,
+    /// the gateway sends datagrams only to the given nodes. The simulator has healed the faults on
+    /// these nodes.
     pub(super) fn rest(&mut self, now: Instant, core: &BTreeSet<NodeId>, record: &Record) {
         let moved = self.line.rest(core);
         self.tell_moved(moved, record);
@@ -334,8 +346,8 @@ fn draw_counter(dice: &mut Dice) -> u32 {
     u32::try_from(dice.below(COUNTER_VALUES)).unwrap_or(0)
 }
 
-/// Returns a random signal strength and a random signal-to-noise ratio for a received frame. Every
-/// call uses exactly two random values.
+/// Returns a random signal strength and a random signal-to-noise ratio for a received frame. Each
+/// call draws exactly two random numbers.
 pub(super) fn draw_signal(dice: &mut Dice) -> Signal {
     let within =
         |dice: &mut Dice, low: i16, width: u64| low + i16::try_from(dice.below(width)).unwrap_or(0);

@@ -1,13 +1,14 @@
-//! Checks that the API gives consistent answers to the simulated API clients (invariant S9).
+//! Checks that the API gives consistent responses to the simulated API clients (invariant S9).
 //!
-//! The answers about each test object must fit one order of the calls ([`Book`]). A client must
-//! never see a value that no client has written, or an old value after a newer one
-//! ([`ClientOracle`]). A client must also see its own changes. If the nodes' disks have lost data,
-//! a correct answer can contradict earlier answers, so the checks stop.
+//! The API calls on each object, such as a device or a queue, must be linearizable. [`Book`] checks
+//! linearizability. [`ClientOracle`] checks that a client never reads a value that no client has
+//! written, and never reads an older value after a newer one. A client must also be able to read
+//! its own writes. If more than half of the nodes lose data from their disks, even a correct server
+//! can lose acknowledged writes. The consistency checks are then disabled for the rest of the run.
 
 use crate::history::{Book, ClientFact, ClientOracle, HistoryEvent, Verdict};
 
-/// Checks the answers that the simulated API clients get.
+/// Checks the responses that the simulated API clients receive.
 #[derive(Debug)]
 pub(super) struct Histories {
     book: Book,
@@ -17,14 +18,15 @@ pub(super) struct Histories {
 
 impl Default for Histories {
     fn default() -> Self {
-        // The test devices never send an uplink, so the downlinks for them stay in the queue.
+        // The devices in these API tests never send an uplink, so they never open a receive window.
+        // Queued downlinks are therefore never sent, and stay in the queue.
         Self { book: Book::new(false), oracle: ClientOracle::new(false), void: false }
     }
 }
 
 impl Histories {
-    /// Records the start or the end of an API call. Returns a description of each contradiction
-    /// that the answer reveals.
+    /// Records that an API call has started or returned. If a response contradicts the API calls
+    /// recorded so far, this method returns a message for each contradiction.
     pub(super) fn observe(&mut self, event: HistoryEvent) -> Vec<String> {
         if self.void {
             return Vec::new();
@@ -33,14 +35,16 @@ impl Histories {
         self.oracle.observe(&ClientFact::Call(event))
     }
 
-    /// Stops all checks, because the nodes' disks have lost data.
+    /// Disables all consistency checks. Call this when the nodes' disks have lost data.
     pub(super) fn forget(&mut self) {
         self.void = true;
     }
 
-    /// Checks all recorded answers, and returns two lists of texts. The first list describes the
-    /// test objects with contradictory answers. The second list describes the test objects for
-    /// which the check has found no result within its limits.
+    /// Checks the recorded API calls on each device, gateway, application and queue for
+    /// linearizability. Returns two lists of error messages. The first list has one message for
+    /// each object whose API calls are not linearizable. The second list reports the objects for
+    /// which the check was inconclusive. A linearizability check is inconclusive if the checker
+    /// hits its search limit before reaching a result.
     pub(super) fn judge(&self) -> (Vec<String>, Vec<String>) {
         let (mut wrong, mut undecided) = (Vec::new(), Vec::new());
         if self.void {

@@ -1,5 +1,5 @@
-//! Creates the keys and settings of each simulated device from the run's seed. The random values of
-//! a device do not depend on whether it uses OTAA or ABP.
+//! Creates the keys and settings of each simulated device from the run's seed. A device gets the
+//! same random keys and data rate whether it uses OTAA or ABP.
 
 use lorawan::{DevAddr, DevEui, JoinEui, Key, Region, SessionKeys};
 use radio::{Activation, DeviceConfig, DeviceVersion};
@@ -12,13 +12,14 @@ use crate::dice::{Dice, Seed};
 const JOIN_EUI: JoinEui = JoinEui::from_be_bytes([0x70, 0xB3, 0xD5, 0x7E, 0xD0, 0xFF, 0, 1]);
 /// The DevEUI of the first simulated device.
 const DEV_EUI_FIRST: u64 = 0x70B3_D57E_D000_0000;
-/// Bit mask for the part of a DevAddr that a network with NetID 0 can choose.
+/// Bit mask for the 25 freely assignable bits of a DevAddr. The remaining bits are fixed by the
+/// NetID, which is 0.
 const ADDRESS_MASK: u32 = 0x01FF_FFFF;
 
 /// The keys and settings of one simulated device.
 #[derive(Clone, Debug)]
 pub(super) struct Kit {
-    /// The keys that the test operator registers on the server.
+    /// The keys that the simulated operator enters when registering the device on the server.
     pub(super) root: Root,
     /// The configuration of the simulated device itself.
     pub(super) config: DeviceConfig,

@@ -1,8 +1,9 @@
-//! Keeps the simulator's own copy of each node's replicated log.
+//! Keeps the simulator's own copy of each node's Raft log.
 //!
-//! The simulator applies all entries of the copy to compute the state that the node must have.
-//! [`Clerk`] watches the node's storage, and copies each log entry that the node writes. When a
-//! node overwrites a log entry, the simulator's copy loses the old entry and all later ones.
+//! By replaying a copied Raft log, the simulator computes the state that a node should have.
+//! Whenever a node writes a log entry to its storage, [`Clerk`] adds the entry to the simulator's
+//! copy. When a node overwrites a log entry, the simulator truncates its own copy of the node's log
+//! at the same index.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,28 +24,30 @@ use crate::oracle::{Fact, Permits, Reading};
 use crate::outside::Onlooker;
 use host::storage::Op;
 
-/// Maximum size of the commands in one copied log, in bytes. If a log exceeds this size, the
-/// simulator cannot check it.
+/// Size limit, in bytes, for the simulator's copy of one Raft log. The size of a log is the total
+/// size of the commands in its entries. If a log exceeds this size, the simulator cannot check it.
 const BYTES_MAX: usize = 128 << 20;
 /// An fsync that takes at least this long is recorded as slow. During a slow fsync, a downlink can
 /// miss its receive window.
 const STALL_MIN: Duration = Duration::from_millis(100);
 
-/// The beginning of a replicated log that continues a lost one. When a majority of the nodes is
-/// lost for good, the surviving node makes a new cluster out of its old data.
+/// The state from which the Raft log of a recovered cluster starts. When a majority of the nodes is
+/// permanently lost, a surviving node founds a new cluster from its own data.
 #[derive(Debug)]
 struct Beginning {
     cluster: Id,
-    /// Index of the last entry in the old log.
+    /// Index of the last entry in the old cluster's Raft log.
     through: u64,
     state: State,
-    /// Everything that the survivor's old log permits.
+    /// A summary of the old cluster's accepted uplinks, accepted join-requests and reserved
+    /// downlink frame counters. The simulator takes this information from the surviving node's Raft
+    /// log.
     permits: Permits,
     forgetful: BTreeSet<DevEui>,
 }
 
-/// A copy of a replicated log. The copy contains the command of each log entry, or `None` for a log
-/// entry without a command.
+/// The simulator's own copy of a Raft log. Maps each log index to the command stored at that index.
+/// An entry without a command is stored as `None`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ledger {
     beginning: Option<Arc<Beginning>>,
@@ -53,7 +56,8 @@ pub(super) struct Ledger {
     overflowed: bool,
 }
 
-/// The copies of all nodes' logs, and a copy of the entries that nodes have applied.
+/// The simulator's copies of the Raft log: one for each node, and one more with the committed
+/// entries.
 #[derive(Debug, Default)]
 pub(super) struct Ledgers {
     by_node: BTreeMap<String, Ledger>,
@@ -61,22 +65,26 @@ pub(super) struct Ledgers {
 }
 
 impl Ledgers {
-    /// Copies a log entry that a node has written to its disk.
+    /// Records a Raft log entry that a node has written to its disk.
     pub(super) fn write(&mut self, node: &str, index: u64, command: Option<Bytes>) {
         self.by_node.entry(node.to_owned()).or_default().write(index, command);
     }
 
-    /// Copies a log entry that a node has applied. If another entry has the same index, the new
-    /// entry replaces it, and all later entries are deleted. This function does not report the loss
-    /// of decided entries, because other checkers do.
+    /// Records that a node has applied a Raft log entry, which means that the entry is committed.
+    /// If a different entry was recorded at the same index, the new entry replaces it, and all
+    /// later entries are deleted. This function does not report the loss of committed entries,
+    /// because other checkers do.
     pub(super) fn decide(&mut self, index: u64, command: Option<Bytes>) {
         if !self.decided.has(index, command.as_ref()) {
             self.decided.write(index, command);
         }
     }
 
-    /// Observes the state with which a node starts. If the node continues a lost cluster as a new
-    /// one, the copies of all logs begin again with this state.
+    /// Inspects the replicated state with which a node boots. After a cluster is lost, a surviving
+    /// node can create a new cluster from its own data. When the first node of the new cluster
+    /// boots, the simulator discards its copies of the old cluster's Raft logs. The simulator also
+    /// saves the state with which the first node boots. Every replay of the recovered cluster's
+    /// Raft log starts from this saved state.
     pub(super) fn start(&mut self, node: &str, state: &State) {
         let Some(cluster) = state.cluster().filter(|cluster| cluster.parent.is_some()) else {
             return;
@@ -94,35 +102,39 @@ impl Ledgers {
         self.decided = Ledger { beginning, ..Ledger::default() };
     }
 
-    /// Deletes the copy of a node's log, because the node's disk has lost the log.
+    /// Records that a node has lost its Raft log from disk. The simulator discards the log entries
+    /// that it has recorded for the node.
     pub(super) fn lose(&mut self, node: &str) {
         self.by_node.remove(node);
     }
 
-    /// Returns the copy of one node's log.
+    /// Returns the simulator's copy of one node's Raft log.
     pub(super) fn of(&self, node: &str) -> Ledger {
         self.by_node.get(node).cloned().unwrap_or_default()
     }
 
-    /// Returns a log with all entries that any node has applied.
+    /// Returns a Raft log that contains every entry that any node has applied.
     pub(super) fn decided(&self) -> Ledger {
         self.decided.clone()
     }
 }
 
-/// The result of applying all entries of a copied log.
+/// The result of replaying the simulator's copy of a Raft log.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
     /// The state after the last log entry.
     pub(super) state: State,
-    /// The uplinks, joins and downlink counter values that the log entries permit.
+    /// A summary of the accepted uplinks, accepted join-requests and reserved downlink frame
+    /// counters in the replayed log.
     pub(super) permits: Permits,
-    /// Number of the first row of the event log that the log entries create. The copied log does
-    /// not contain the entries of earlier rows.
+    /// Sequence number of the first event in `rows`. The simulator recreates events by replaying
+    /// its copy of the Raft log. If the simulator's copy of the log begins with a snapshot, earlier
+    /// events cannot be recreated.
     pub(super) first_row: u64,
-    /// All rows of the event log that the log entries create.
+    /// All event rows that the replay produced.
     pub(super) rows: Vec<EventRow>,
-    /// The devices for which a command has deleted the list of used nonces.
+    /// The devices for which the server has deliberately erased its list of used DevNonces. The
+    /// commands `FlushDevNonces`, `DeleteDeviceKeys` and `DeleteDevice` erase this list.
     pub(super) forgetful: BTreeSet<DevEui>,
     addresses: BTreeMap<(DevEui, SessionEpoch), DevAddr>,
 }
@@ -146,9 +158,10 @@ impl Ledger {
         self.commands.get(&index).is_some_and(|known| known.as_ref() == command)
     }
 
-    /// Copies missing entries from the log `own` into this log, up to the index `last`.
+    /// Fills in the entries that are missing from this Raft log, up to the index `last`. The
+    /// entries are copied from the argument `own`, which is a single node's log.
     ///
-    /// Errors: an entry is missing in both logs.
+    /// Errors: a required entry is missing from both logs.
     pub(super) fn continued_by(mut self, own: &Self, last: u64) -> Result<Self, String> {
         self.commands.split_off(&(last + 1));
         let before = self.beginning.as_ref().map_or(0, |beginning| beginning.through);
@@ -245,8 +258,11 @@ impl Replay {
         }
     }
 
-    /// Permits the downlink counter values that a command has granted to another node than the one
-    /// that gets its reply. This happens when a device gets a new home.
+    /// Records which downlink frame counters are reserved for a device session. The counters are
+    /// added to `self.permits`. When a different node takes over responsibility for a device, the
+    /// state machine reserves a range of downlink frame counters for that node. The state machine's
+    /// reply does not list the newly reserved frame counters, so this function reads them from
+    /// `self.state`.
     fn note_new_home(&mut self, device: DevEui, epoch: SessionEpoch) {
         let Some(known) = self.state.device(device) else { return };
         let mut sessions = known.session.iter().chain(&known.pending_session);
@@ -339,7 +355,7 @@ impl Onlooker for Clerk {
     }
 }
 
-/// Returns how many commands of each kind a log entry contains, as a text for the trace.
+/// Returns a summary for the trace: the number of commands of each kind in a log entry.
 fn kinds(proposals: &[Proposal]) -> String {
     let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
     for proposal in proposals {

@@ -1,13 +1,14 @@
 //! Selects the nodes to which a gateway sends its datagrams.
 //!
 //! A gateway knows only one server address, which can belong to a load balancer. The load balancer
-//! can forward the gateway's two sockets (PUSH and PULL) to different nodes. The load balancer can
-//! also forward a socket to another node at any time, for example if a node does not answer. If
-//! there is only one node, the sockets always use this node.
+//! can route the traffic from a gateway's PUSH socket and PULL socket to different nodes. The load
+//! balancer can also reroute a socket's traffic to another node at any time, for example when a
+//! node stops responding. If there is only one node, all of a gateway's traffic goes to that node.
 //!
-//! Like the real packet forwarder, a socket accepts datagrams only from the node to which it sends.
-//! After a change of the PULL socket's node, downlinks from the old node are lost. Each socket has
-//! its own random generators.
+//! As in the real packet forwarder, a gateway's socket accepts datagrams only from the node that it
+//! sends to. After a gateway's PULL_DATA is rerouted to a new node, the gateway accepts downlinks
+//! only from the new node. The load balancer decides at random when and where to move the traffic.
+//! Each gateway socket has its own random number generators for these decisions.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -24,31 +25,36 @@ use super::machine::{Machine, PORT_GATEWAYS};
 use crate::dice::{Dice, Seed};
 use crate::net::{Net, UdpSocket};
 
-/// The two sockets of a gateway, in the same order as in the field `ways` of [`Line`].
+/// A gateway's two sockets: first PUSH, then PULL. Every per-socket array also stores PUSH first
+/// and PULL second.
 const SOCKETS: [Socket; 2] = [Socket::Up, Socket::Down];
-/// Pause between two checks in which the load balancer looks for nodes that do not answer.
+/// Interval between the load balancer's health checks of the nodes.
 const LOOKS: Duration = Duration::from_millis(500);
-/// Time until all nodes know that a gateway now sends to another node. The nodes inform each other
-/// immediately if the network between them works.
+/// Time that all nodes need to learn that a gateway has switched to another node. The nodes notify
+/// each other of a gateway's new route immediately, unless the network between them is down.
 const NEWS: Duration = Duration::from_millis(250);
 
-/// Describes that a gateway's socket now sends to another node.
+/// Reports that the load balancer has rerouted the traffic of one gateway socket to a different
+/// node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Moved {
-    /// The socket that now sends to another node.
+    /// The gateway socket (PUSH or PULL) whose traffic was rerouted.
     pub(super) socket: Socket,
-    /// A text for the trace that describes the socket's move to another node.
+    /// A message to write to the trace. The message names the socket, its new node and its previous
+    /// node.
     pub(super) told: String,
 }
 
-/// One of a gateway's two sockets, and the node to which the socket sends.
+/// The routing state for one of a gateway's two UDP sockets.
 struct Way {
     socket: Arc<UdpSocket>,
     /// The index of the node to which the socket sends.
     target: usize,
-    /// The time at which the load balancer next moves the socket to a random other node.
+    /// The time at which the load balancer will next redirect this socket's traffic to a randomly
+    /// chosen node.
     hops_at: Option<Instant>,
-    /// The time at which the load balancer replaces a node that does not answer.
+    /// The time at which the load balancer will give up on an unresponsive node and fail over to
+    /// another one.
     given_up_at: Option<Instant>,
     hops: Dice,
     patience: Dice,
@@ -62,7 +68,7 @@ struct Known {
     since: Instant,
 }
 
-/// A gateway's host on the network, and the nodes to which the gateway sends.
+/// A gateway's network connection. This type tracks which nodes receive the gateway's datagrams.
 pub(super) struct Line {
     host: NodeId,
     machines: Arc<[Machine]>,
@@ -74,7 +80,7 @@ pub(super) struct Line {
 }
 
 impl Line {
-    /// Creates the network connection of the gateway with the index `place`.
+    /// Creates a gateway's network connection. `place` is the gateway's index among all gateways.
     ///
     /// * `sockets`: the gateway's PUSH socket and its PULL socket.
     pub(super) fn new(
@@ -118,7 +124,8 @@ impl Line {
         &self.machines[self.way(socket).target]
     }
 
-    /// Returns the name of the node to which the PULL socket sends.
+    /// Returns the name of the node that receives the gateway's PULL_DATA, and therefore sends its
+    /// downlinks.
     pub(super) fn told_by(&self) -> &str {
         self.machine(Socket::Down).name()
     }
@@ -131,8 +138,9 @@ impl Line {
         self.ways[0].socket.local_addr().ip()
     }
 
-    /// Sends a datagram from one of the gateway's sockets to the node of this socket. If the
-    /// network refuses the datagram, the datagram is lost.
+    /// Sends a datagram on the gateway's PUSH socket or PULL socket. The datagram goes to whichever
+    /// node currently handles that socket's traffic. If the network rejects the datagram, the
+    /// datagram is lost.
     pub(super) fn send(&self, socket: Socket, bytes: &[u8]) {
         let server = self.machine(socket).socket(PORT_GATEWAYS);
         let _ = self.way(socket).socket.send_to(server, bytes);
@@ -152,16 +160,20 @@ impl Line {
         self.known_to = Some(Known { target, boot, since });
     }
 
-    /// Records that no node knows the gateway's address any more.
+    /// Records that the cluster has lost its downlink route to the gateway.
     pub(super) fn forget(&mut self) {
         self.known_to = None;
     }
 
-    /// Returns whether the nodes can send an answer through this gateway.
+    /// Returns whether the cluster can currently send a downlink through this gateway.
     ///
-    /// The network between the gateway and its nodes must work. The node of the PULL socket must
-    /// have acknowledged a PULL_DATA since its latest start. If the PUSH socket uses another node,
-    /// this other node must already know which node reaches the gateway.
+    /// The gateway must be able to exchange datagrams with the nodes that it sends to. In addition,
+    /// the node that handles the gateway's PULL_DATA must have learned the gateway's address. The
+    /// simulator assumes that a node knows a gateway's address once the gateway receives a PULL_ACK
+    /// from that node. The node forgets the address when it restarts. A gateway might send its
+    /// PULL_DATA to node A and its PUSH_DATA to node B. Node A must then notify node B that
+    /// downlinks for the gateway go through A. The simulator assumes that one node can notify
+    /// another within the duration `NEWS`.
     pub(super) fn is_live(&self, now: Instant) -> bool {
         let [up, down] = SOCKETS.map(|socket| self.machine(socket));
         let apart = up.id() != down.id();
@@ -176,7 +188,8 @@ impl Line {
         machine.node().is_some() && !net.is_cut(host, node) && !net.is_cut(node, host)
     }
 
-    /// Allows the load balancer to change the gateway's nodes from now on.
+    /// Starts the load balancer's timers. Each of the gateway's two sockets has a timer that
+    /// reroutes the socket's traffic to a random node. A third timer triggers the health checks.
     pub(super) fn begin(&mut self, now: Instant) {
         let every = self.hop_every.as_ref();
         for way in &mut self.ways {
@@ -185,14 +198,14 @@ impl Line {
         self.looks_at = self.failover.as_ref().map(|_| now + LOOKS);
     }
 
-    /// Returns the time of the load balancer's next planned action.
+    /// Returns the time of the load balancer's next scheduled action.
     pub(super) fn due(&self) -> Option<Instant> {
         let hops = self.ways.iter().filter_map(|way| way.hops_at);
         hops.chain(self.looks_at).min()
     }
 
-    /// Executes the load balancer's planned actions that are due. Returns the sockets that now send
-    /// to another node.
+    /// Runs the load balancer's scheduled actions that are due. Returns a report for each gateway
+    /// socket whose traffic was rerouted to a different node.
     pub(super) fn handle_timeout(&mut self, now: Instant) -> Vec<Moved> {
         let mut moved = Vec::new();
         for socket in SOCKETS {
@@ -212,14 +225,15 @@ impl Line {
         moved
     }
 
-    /// Makes a socket send to another node, which is selected at random.
+    /// Reroutes a socket's traffic to a different, randomly chosen node.
     pub(super) fn hop(&mut self, socket: Socket) -> Option<Moved> {
         let all: Vec<usize> = (0..self.machines.len()).collect();
         self.move_among(socket, &all)
     }
 
-    /// Makes a socket send to another node, which is selected at random from `places`. Does nothing
-    /// if `places` contains no other node. Every call uses exactly one random value.
+    /// Redirects the datagrams of one gateway socket to a different, randomly chosen node. The new
+    /// node is chosen from the node indexes in the `places` argument. Does nothing if there is no
+    /// other node to choose. Each call draws exactly one random number.
     fn move_among(&mut self, socket: Socket, places: &[usize]) -> Option<Moved> {
         let from = self.way(socket).target;
         let way = &mut self.ways[usize::from(socket == Socket::Down)];
@@ -239,8 +253,8 @@ impl Line {
         Some(Moved { socket, told: format!("{verb} goes to {to} from now on, and not to {from}") })
     }
 
-    /// Makes a socket send to another node if its current node has not answered for too long. A
-    /// node that is stopping counts as a node that does not answer.
+    /// Reroutes a socket's traffic to another node if the current node has been unresponsive for
+    /// too long. A node that is shutting down is treated as unresponsive.
     fn look_after(&mut self, now: Instant, socket: Socket) -> Option<Moved> {
         let patience = self.failover.clone()?;
         let answers = |machine: &Machine| {
@@ -259,8 +273,8 @@ impl Line {
         if at > now || live.is_empty() { None } else { self.move_among(socket, &live) }
     }
 
-    /// Makes both sockets send to nodes in `core`. After this call, the gateway always sends to the
-    /// same nodes.
+    /// Routes the gateway's PUSH and PULL traffic only to the nodes listed in the argument `core`.
+    /// After this call, the load balancer no longer reroutes the gateway's traffic.
     pub(super) fn rest(&mut self, core: &BTreeSet<NodeId>) -> Vec<Moved> {
         self.looks_at = None;
         self.ways.iter_mut().for_each(|way| way.hops_at = None);
@@ -276,7 +290,7 @@ impl Line {
     }
 }
 
-/// Returns the indexes of the nodes to which a gateway's two sockets send at first.
+/// Returns the indexes of the nodes that a gateway's PUSH socket and PULL socket initially send to.
 fn targets(seed: Seed, (place, name): (u32, &str), nodes: usize, spread: bool) -> [usize; 2] {
     let home = place as usize % nodes;
     if !spread || nodes < 2 {

@@ -1,7 +1,7 @@
-//! Reads the nodes' event logs during a run, and converts the events for the checkers.
+//! Reads the nodes' event logs during a run, and converts the events into the checkers' format.
 //!
-//! After each restart of a node, the simulator reads the node's event log again from the first row.
-//! A row of the event log must never change, whatever happens to the node.
+//! Whenever a node restarts, the simulator rereads the node's event log from the first row. A row
+//! of the event log must never change, whatever happens to the node.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -21,7 +21,7 @@ use super::record::Record;
 use crate::oracle::{Event, Fact, Reading};
 use crate::runtime::sleep_virtual;
 
-/// Pause between two readings of a node's event log.
+/// Interval at which the simulator polls a node's event log.
 const AUDIT_EVERY: Duration = Duration::from_secs(5);
 
 fn text<'a>(body: &'a Value, path: &str) -> Result<&'a str, String> {
@@ -50,9 +50,9 @@ fn activation(body: &Value) -> Result<(DevEui, DevAddr, &str), String> {
     Ok((dev_eui, parsed(body, "/devAddr")?, text(body, "/deduplicationId")?))
 }
 
-/// Converts the JSON text of an uplink event.
+/// Parses the JSON body of an uplink event.
 ///
-/// Errors: names the field that is missing or has the wrong type.
+/// Errors: a field is missing or has the wrong type. The error message names the field.
 pub(super) fn uplink(body: &Value) -> Result<Event, String> {
     let device: DevEui = parsed(body, "/deviceInfo/devEui")?;
     let dev_addr: DevAddr = parsed(body, "/devAddr")?;
@@ -72,22 +72,26 @@ pub(super) fn uplink(body: &Value) -> Result<Event, String> {
 
 /// Reads the rows of an event log in order, and assigns each uplink to a session of its device.
 ///
-/// An event does not contain a session number, so the simulator derives it from other data:
+/// Events do not say which device session they belong to, so the simulator infers the session from
+/// these rules:
 ///
-/// * Each join begins a new session with a new DevAddr. The node may still accept a frame of the
-///   old session after the join.
-/// * An ABP device always keeps its DevAddr. If the device may restart its frame counter, a new
-///   session begins when the counter does not rise.
-/// * If two successive rows report the same uplink, the device may have sent the uplink twice. The
-///   second transmission then begins a new session. If the device has sent the uplink only once,
-///   the second row is an error of the server.
+/// * Each OTAA activation starts a new session with a new DevAddr. A node can legitimately accept
+///   an uplink from the old session even after the device has joined again.
+/// * An ABP device always keeps its DevAddr. Some ABP devices are allowed to reset their frame
+///   counter. If a device is allowed to reset its frame counter, the simulator starts a new session
+///   whenever the counter repeats or goes down.
+/// * Two events in a row might contain the same frame counter and payload. Identical uplinks are
+///   legitimate if the device has reset its frame counter and sent the same data again. The second
+///   of these uplinks belongs to a new session. Otherwise the second event is a duplicate, which
+///   indicates a bug in the server.
 #[derive(Debug, Default)]
 pub(super) struct Auditor {
     lives: BTreeMap<DevEui, Life>,
-    /// The number of the latest event log row that was read.
+    /// Sequence number of the last row read from the event log.
     pub(super) last: u64,
-    /// True if a row of the event log was missing, so that the sessions of all later rows are
-    /// unknown.
+    /// True if the simulator has found that some rows are missing from the event log. A gap in the
+    /// event log might hide the start of a new device session. If rows are missing, the simulator
+    /// therefore cannot tell which session a later uplink belongs to.
     lost: bool,
 }
 
@@ -97,8 +101,8 @@ struct Life {
     sessions: u64,
     by_address: BTreeMap<DevAddr, u64>,
     last: Option<Reading>,
-    /// How often the server has accepted each uplink. Some ABP devices can send the same uplink
-    /// again.
+    /// The number of times that the server has accepted each uplink. An ABP device that resets its
+    /// frame counter can send an identical uplink more than once.
     taken: BTreeMap<Reading, u64>,
 }
 
@@ -108,10 +112,13 @@ impl Life {
         self.by_address.insert(dev_addr, self.sessions);
     }
 
-    /// Returns the session number of an accepted uplink.
+    /// Determines which of the device's sessions an accepted uplink belongs to, and returns that
+    /// session's ordinal number.
     ///
-    /// * `said`: how often the device has sent this uplink as a new frame, or `None` if the device
-    ///   must not restart its frame counter.
+    /// * `said`: how many times the device has built a new uplink with this payload and frame
+    ///   counter. Retransmissions are not counted. A device can send the same uplink again after
+    ///   resetting its frame counter. `None` if the device is not allowed to reset its frame
+    ///   counter.
     fn epoch_of(&mut self, reading: &Reading, said: Option<u64>) -> u64 {
         let taken = self.taken.entry(reading.clone()).or_default();
         *taken += 1;
@@ -167,7 +174,7 @@ impl Auditor {
     }
 }
 
-/// Regularly reads the event log and the metrics of one node, until the run ends.
+/// Periodically reads one node's event log and metrics, until the run ends.
 pub(super) async fn audit(machine: Machine, operator: Operator, record: Record) {
     let mut boot = machine.boot_number();
     let mut reading = Auditor::default();

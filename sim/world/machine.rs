@@ -2,8 +2,8 @@
 //! kill or pause the node's process.
 //!
 //! The disk keeps its content when the machine loses power. If the node fails, a supervisor
-//! restarts it, as on a real server. A failure is a violation of invariant S22, unless a simulated
-//! fault explains the failure.
+//! restarts it, as on a real server. A node must not stop with an error unless an injected fault
+//! explains the error (invariant S22).
 
 mod standing;
 
@@ -40,16 +40,16 @@ use crate::sometimes;
 pub(super) const PORT_GATEWAYS: u16 = 1_700;
 /// The TCP port on which every node accepts MQTT clients.
 pub(super) const PORT_MQTT: u16 = 1_883;
-/// Pause before the supervisor restarts a failed node.
+/// Delay before the supervisor restarts a failed node.
 const SUPERVISOR_PAUSE: Duration = Duration::from_secs(2);
-/// Pause between two checks in which the supervisor looks for a failed node.
+/// Interval at which the supervisor checks whether its node has failed.
 const SUPERVISOR_LOOKS: Duration = Duration::from_millis(500);
 /// Part of the error text that a simulated disk returns after a power cut.
 const NO_POWER: &str = "the machine has died";
-/// Time limit for a node to stop after a request. The time limit in `deploy/tern.service` is
-/// longer.
+/// Time that a node is given to shut down gracefully. The stop timeout in `deploy/tern.service` is
+/// longer than this.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);
-/// Time that a process needs to close its files when it stops normally.
+/// Time that a process needs to close its files during a graceful shutdown.
 const CLOSES_FILES: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
@@ -57,34 +57,42 @@ struct Boot {
     up: bool,
     /// True while the node's process is paused.
     paused: bool,
-    /// True from a request to stop until the node's process has ended.
+    /// True from the shutdown request until the node's process has exited.
     stopping: bool,
     number: u32,
     handle: Option<Running>,
     failed: bool,
-    /// Number of expected failures of this node, which are not violations.
+    /// The number of times that the node is still expected to fail because of injected faults.
+    /// These failures are not reported as violations.
     excused: u32,
-    /// True while the disk contains flipped bits. A node may fail whenever it reads a flipped bit.
+    /// True while the disk contains flipped bits. Reading corrupted data is a legitimate reason for
+    /// a node to fail.
     rotten: bool,
-    /// Number of damaged bytes that the node had already read when bits last flipped. If the node
-    /// reads further damaged bytes, it may copy them to other places on the disk. The value is
-    /// `None` if copies of damaged data may already exist.
+    /// The disk keeps a running count of the corrupted bytes that the node reads. This field saves
+    /// that count just before the simulator flips bits. If the count has risen since then, the node
+    /// might have copied corrupted bytes elsewhere on the disk. Repairing the flipped bits on the
+    /// disk does not repair copies of the corrupted bytes. If this field is `None`, the simulator
+    /// assumes the worst case: the node has read corrupted data. The field is set to `None` if the
+    /// simulator corrupts an already corrupted disk. A newly saved count would hide any reads of
+    /// the earlier corruption.
     rotten_read: Option<u64>,
     misdirected: bool,
     /// True if the node has failed while its disk contained damaged data.
     damaged: bool,
-    /// Shows whether the node is a member of the cluster.
+    /// The node's cluster membership status.
     standing: Standing,
-    /// True if the node has lost its membership, and the simulator must still empty the node's
-    /// disk.
+    /// True if the node is no longer a cluster member, and the simulator has not wiped its disk
+    /// yet.
     removed: bool,
-    /// True if the simulator must start the node again after it has emptied the node's disk.
+    /// True if the simulator must restart the node after wiping its disk.
     returns: bool,
-    /// Shows whether the removed node forms a separate one-node cluster.
+    /// Tracks whether the node runs on its own after being removed from the cluster.
     lone: Lone,
-    /// Copies of the disk's durable data, one per power cut, for a planted bug.
+    /// Snapshots of the disk's durable data, one for each power cut. The simulator takes these
+    /// snapshots only if the planted bug `StaleDisk` is active. That bug rolls the disk back to an
+    /// old snapshot.
     images: Vec<Image>,
-    /// The operator's copy of the node's data folder, if there is one.
+    /// A backup of the node's data folder, if the simulated operator has made one.
     backup: Option<Image>,
 }
 
@@ -169,8 +177,8 @@ impl Machine {
         held(&self.0.boot).paused
     }
 
-    /// Returns whether the node was told to stop. A load balancer learns of the stop from the
-    /// node's health check.
+    /// Returns whether the node has been asked to shut down. A real load balancer would detect the
+    /// shutdown through the node's health check.
     pub(super) fn is_stopping(&self) -> bool {
         held(&self.0.boot).stopping
     }
@@ -180,12 +188,12 @@ impl Machine {
         self.node().is_some_and(|node| node.leads())
     }
 
-    /// Returns how often the machine has been started so far.
+    /// Returns how many times the machine has booted so far.
     pub(super) fn boot_number(&self) -> u32 {
         held(&self.0.boot).number
     }
 
-    /// Allows one failure of the node, because a fault is about to cause it.
+    /// Marks the node's next failure as expected, because an injected fault is about to cause it.
     pub(super) fn excuse(&self) {
         held(&self.0.boot).excused += 1;
     }
@@ -196,10 +204,11 @@ impl Machine {
         self.0.disk.fail_next_sync();
     }
 
-    /// Flips random bits in old data on the disk. The node may fail when it reads a flipped bit.
+    /// Flips random bits in old data on the disk. If the node reads the corrupted data and fails,
+    /// the failure is not a violation.
     ///
     /// * `bits`: the number of bits to flip.
-    /// * `older`: the minimum age of the damaged data.
+    /// * `older`: only data older than this duration is corrupted.
     pub(super) fn rot(&self, bits: u32, older: Duration) {
         let before = self.0.disk.tally().rotten_read;
         let turned = self.0.disk.rot(bits, older);
@@ -214,8 +223,9 @@ impl Machine {
         }
     }
 
-    /// Repairs the flipped bits on the disk, as a mirrored disk would. If the node has already read
-    /// damaged data, copies of this data may remain elsewhere on the disk.
+    /// Repairs the bits that the simulator has flipped on the disk. This simulates a RAID scrub. If
+    /// the node has already read corrupted data, it might have copied that data elsewhere on the
+    /// disk. This method does not repair copies of the corrupted data.
     pub(super) fn scrub(&self) {
         self.0.disk.scrub();
         let read = self.0.disk.tally().rotten_read;
@@ -227,20 +237,20 @@ impl Machine {
     pub(super) fn misdirect_write(&self) {
         self.0.disk.misdirect_next_write();
         held(&self.0.boot).misdirected = true;
-        // A misplaced write damages data in two places, and the node notices neither damage. The
-        // written data is missing at the right position, and the data at the wrong position is
+        // The node does not notice when the disk writes a block to the wrong position. The block
+        // that should have been written keeps its old content, and an unrelated block is
         // overwritten.
         self.disk_lost("the next write goes astray", false);
     }
 
-    /// Returns whether the disk may contain damaged data.
+    /// Returns whether the disk might contain corrupted data.
     pub(super) fn is_doubtful(&self) -> bool {
         let boot = held(&self.0.boot);
         boot.rotten || boot.misdirected
     }
 
-    /// Returns whether the node has failed while its disk contained damaged data. Damaged data may
-    /// prevent the next start of the node.
+    /// Returns whether disk corruption might have caused the node to fail. Corrupted data might
+    /// prevent the node from booting again.
     pub(super) fn is_damaged(&self) -> bool {
         held(&self.0.boot).damaged
     }
@@ -292,7 +302,8 @@ impl Machine {
             }
         };
         let (text, no_room) = match started.await {
-            // The node has found an old copy of its data folder, so it returns as a new member.
+            // The node has detected that its data folder is an outdated copy. The node might have
+            // forgotten Raft votes and log entries, so it rejoins the cluster as a new member.
             Ok(Err(Ended::Rejoin)) => return self.return_anew(),
             Ok(Err(ended)) => (format!("does not start: {ended:?}"), false),
             Ok(Ok(handle)) => {
@@ -306,8 +317,8 @@ impl Machine {
                 }
                 (handle.failed().await, false)
             }
-            // A node may refuse to start if the disk is full. A running node must survive a full
-            // disk.
+            // A node is allowed to refuse to boot if its disk is full. A running node must survive
+            // a full disk.
             Err(text) => {
                 let no_room = inner.disk.tally().refused > refused_before;
                 (format!("does not start: {text}"), no_room)
@@ -327,12 +338,14 @@ impl Machine {
         }
     }
 
-    /// Returns whether a simulated fault explains the failure of the node.
+    /// Returns whether an injected fault explains the node's failure.
     ///
     /// * `text`: the node's error text.
-    /// * `deaths_before`: the value of [`Disk::deaths`] when the node started.
+    /// * `deaths_before`: the value of the counter [`Disk::deaths`] before the node booted. That
+    ///   counter increases whenever the process exits, the machine crashes or the disk is replaced.
     fn excuses(&self, text: &str, deaths_before: u64) -> bool {
-        // If the power fails during a write, the node may report a disk error before it ends.
+        // If the power fails during a write, the node might report a disk error before its process
+        // dies.
         let unpowered = text.contains(NO_POWER) || self.0.disk.deaths() > deaths_before;
         let mut boot = held(&self.0.boot);
         let told = boot.excused > 0;
@@ -340,7 +353,7 @@ impl Machine {
         told || boot.rotten || boot.misdirected || unpowered
     }
 
-    /// Restarts the node after each failure. Empties the node's disk after the cluster has removed
+    /// Restarts the node after each failure. Wipes the node's disk after the cluster has removed
     /// the node.
     pub(super) async fn supervise(self) {
         loop {
@@ -360,8 +373,8 @@ impl Machine {
     pub(super) fn power_cut(&self) {
         if held(&self.0.boot).up {
             let before = self.0.disk.tally();
-            // The disk loses power first, so that the node's tasks cannot write to it while they
-            // end.
+            // Cut the disk's power first, so that the node's tasks cannot write to the disk while
+            // they are being dropped.
             self.0.disk.power_cut();
             let after = self.0.disk.tally();
             sometimes!(self.0.record, Mark::TornWrite, after.torn > before.torn);
@@ -378,8 +391,9 @@ impl Machine {
         }
     }
 
-    /// Implements a planted bug: the second power cut restores the disk content of the first power
-    /// cut.
+    /// Implements `StaleDisk`, a deliberate bug that tests whether the simulator notices lost data.
+    /// At the machine's second power cut, this method rolls the disk back to its state at the first
+    /// power cut.
     fn turn_back(&self) {
         if !sabotage::planted(Bug::StaleDisk) {
             return;
@@ -416,14 +430,15 @@ impl Machine {
         drop(handle);
     }
 
-    /// Asks the node's process to stop, and waits until it has stopped. The supervisor does not
+    /// Asks the node to shut down, and waits until its process has exited. The supervisor does not
     /// restart the stopped process.
     pub(super) async fn stop(&self) {
         let Some(node) = self.node() else { return };
         self.0.record.note(&self.0.name, "stops");
         held(&self.0.boot).stopping = true;
         let boot = self.boot_number();
-        // If the node does not stop in time, the simulator kills it, as a service manager would do.
+        // If the node does not shut down in time, the simulator kills it, as a service manager
+        // would.
         let in_order = MadsimRuntime::timeout(STOP_PATIENCE, node.stop()).await.is_ok();
         drop(node);
         if in_order && held(&self.0.boot).up && self.boot_number() == boot {
@@ -461,7 +476,8 @@ impl Machine {
     /// Stops the node, and changes the address at which other nodes reach it.
     pub(super) async fn move_elsewhere(&self) {
         self.stop().await;
-        // The function `stop` does nothing if the node is still starting.
+        // Make sure that the process is gone, because `stop` does nothing if the node is still
+        // booting.
         self.kill();
         let address = self.0.places.change(self.0.place, self.0.id);
         self.0.record.note(&self.0.name, &format!("moves to {address}"));
@@ -478,9 +494,10 @@ impl Machine {
         self.lose_place();
     }
 
-    /// Records that the node's disk has lost data. The checkers learn of the loss only when more
-    /// than half of all nodes have lost data. If at most half of the nodes have lost data, the
-    /// cluster must still have all data.
+    /// Records that the node's disk has lost data. The cluster is expected to recover everything
+    /// from the other replicas, as long as at most half of the nodes have lost data. If more than
+    /// half of the nodes have lost data, recovery might be impossible, so the simulator notifies
+    /// the invariant checkers.
     fn disk_lost(&self, how: &str, wiped: bool) {
         let inner = &self.0;
         self.tell_frames_lost();
@@ -493,7 +510,8 @@ impl Machine {
         }
     }
 
-    /// Records which waiting uplinks are on the disk of the starting node.
+    /// Tells the invariant checkers which uplinks the node finds on its disk at boot. The node
+    /// buffers uplinks on disk until the cluster commits them.
     fn tell_frames_found(&self, disk: &Store) {
         // If the disk is damaged, the node itself reports the error.
         let Ok(found) = disk.database().cursors(node::KEPT) else { return };
@@ -502,13 +520,15 @@ impl Machine {
         self.0.record.tell(Fact::Frame { node, step });
     }
 
-    /// Records that the uplinks that waited on the disk may be lost.
+    /// Records that a fault might have destroyed the uncommitted uplinks that the node had saved on
+    /// disk.
     fn tell_frames_lost(&self) {
         let (node, step) = (self.0.name.clone(), FrameStep::Lost);
         self.0.record.tell(Fact::Frame { node, step });
     }
 
-    /// Cuts the power, and continues on a new machine with a copy of the old disk.
+    /// Simulates replacing the machine: cuts the power, and copies the old disk's content to a new
+    /// disk.
     pub(super) fn replace(&self) {
         self.power_cut();
         self.0.record.note(&self.0.name, "another machine, with a copy of the disk");
@@ -527,8 +547,8 @@ impl Machine {
         self.start();
     }
 
-    /// Stops the node, and starts it again with the old copy of its data folder. The node loses all
-    /// data that is newer than the copy.
+    /// Stops the node, restores its data folder from the earlier copy, and starts the node again.
+    /// The node loses all data written since the copy was made.
     pub(super) async fn restore_backup(&self) {
         let Some(backup) = held(&self.0.boot).backup.take() else { return };
         self.stop().await;
@@ -543,20 +563,21 @@ impl Machine {
         self.0.record.fact(&self.0.name, how, fact);
     }
 
-    /// Moves the machine's wall clock by some microseconds, backwards if `micros` is negative.
+    /// Makes the machine's wall clock jump by `micros` microseconds. A negative value moves the
+    /// clock backwards.
     pub(super) fn jump(&self, micros: i64) {
         self.0.record.note(&self.0.name, &format!("clock jumps by {micros} us"));
         Clocks::current().jump(self.0.id, micros);
     }
 
-    /// Makes the machine's clocks run too fast or too slow, by `ppm` millionths.
+    /// Makes the machine's clocks run fast or slow by `ppm` parts per million.
     pub(super) fn drift(&self, ppm: i32) {
         self.0.record.note(&self.0.name, &format!("clock drifts by {ppm} ppm"));
         Clocks::current().drift(self.0.id, ppm);
     }
 }
 
-/// Returns how long the simulated disks of a scenario take for an fsync.
+/// Returns the fsync latencies that a scenario configures for the simulated disks.
 fn speed(scenario: &Scenario) -> Speed {
     let disk = &scenario.disk;
     Speed {

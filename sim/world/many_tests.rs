@@ -1,14 +1,14 @@
 //! Tests the simulator with a cluster of three nodes. The tests check which node or link a fault
-//! affects, and how gateways and clients move between nodes. The tests do not check how the nodes
-//! react.
+//! affects, and how gateways and clients switch between nodes. The tests do not check how the nodes
+//! react to the faults.
 
 use std::collections::BTreeSet;
 
 use super::radio_tests::{Told, tell};
 
-/// Runs a scenario with three nodes, one gateway and one device that sends often.
+/// Runs a scenario with three nodes, one gateway and one device that sends frequent uplinks.
 ///
-/// * `rest`: further lines of the scenario file.
+/// * `rest`: additional lines to append to the scenario file.
 fn three(rest: &str, seed: u64) -> Told {
     let stage = "
         duration = \"60s\"
@@ -24,10 +24,10 @@ fn three(rest: &str, seed: u64) -> Told {
     tell(&format!("{stage}{rest}"), seed)
 }
 
-/// Returns when certain lines of the trace were written, in seconds since the workload began.
+/// Returns the timestamps of the matching trace lines, in seconds since the workload began.
 ///
-/// * `lane`: the host or device to which the lines belong.
-/// * `begin`: the first words of the lines.
+/// * `lane`: the name of a host or device. Only trace lines from that host or device match.
+/// * `begin`: the prefix that the trace line must have.
 fn moments(told: &Told, lane: &str, begin: &str) -> Vec<f64> {
     let (origin, _) = told.of("world", "the workload begins").next().unwrap();
     told.of(lane, begin).map(|(at, _)| at - origin).collect()

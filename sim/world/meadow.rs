@@ -1,8 +1,8 @@
 //! Runs the simulated devices and gateways, and lets other parts of the simulator control them.
 //!
-//! One task executes all planned actions of the devices and gateways. Each gateway socket has a
-//! separate task that receives datagrams. The methods of [`Meadow`] change a device or a gateway
-//! immediately.
+//! A single task runs the scheduled actions of all devices and gateways. Each gateway socket has a
+//! separate task that receives datagrams. [`Meadow`] is the handle that other code uses to control
+//! the simulated devices and gateways. Calls on the handle take effect immediately.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -20,13 +20,14 @@ use super::mote::{Mote, Order, Outcomes};
 use super::record::Record;
 use crate::runtime::{MadsimRuntime, Watch, WatchReceiver, WatchSender, held, sleep_virtual_until};
 
-/// The simulated devices and gateways, and the time at which their task wakes up.
+/// The simulated devices and gateways, and the next wake-up time of the task that drives them.
 struct Ground {
     field: Field,
     wakes_at: Option<Instant>,
 }
 
-/// A handle to all simulated devices and gateways. Clones refer to the same devices and gateways.
+/// A handle to all simulated devices and gateways. All clones of the handle share the same devices
+/// and gateways.
 #[derive(Clone)]
 pub(super) struct Meadow {
     ground: Arc<Mutex<Ground>>,
@@ -35,7 +36,7 @@ pub(super) struct Meadow {
 }
 
 impl Meadow {
-    /// Creates the simulated devices. [`Self::add`] adds the gateways.
+    /// Creates the simulated devices. Gateways are added later, with [`Self::add`].
     pub(super) fn new(scenario: &Scenario, motes: Vec<Mote>, record: &Record) -> Self {
         let hear = (scenario.gateways.hears.0, scenario.devices.hears.0);
         let field = Field::new(motes, hear, scenario.devices.one_gateway, record);
@@ -44,7 +45,7 @@ impl Meadow {
         Self { ground, wake: Arc::new(Mutex::new(wake)), woken }
     }
 
-    /// Starts the task that executes all planned actions of devices and gateways.
+    /// Spawns the task that runs the scheduled actions of all devices and gateways.
     pub(super) fn start(&self) {
         let meadow = self.clone();
         madsim::task::spawn(async move { meadow.run().await });
@@ -67,8 +68,9 @@ impl Meadow {
         }
     }
 
-    /// Calls `change` with all devices and gateways, and with the current time. Wakes the task of
-    /// [`Self::start`] if an action is now due earlier than before.
+    /// Calls `change` once, passing it the simulated devices and gateways and the current time. The
+    /// task spawned by [`Self::start`] sleeps until the next action of a device or gateway is due.
+    /// If `change` schedules a new action that is due sooner, this function wakes the task.
     fn with<T>(&self, change: impl FnOnce(&mut Field, Instant) -> T) -> T {
         let (result, earlier) = {
             let mut ground = held(&self.ground);
@@ -116,7 +118,8 @@ impl Meadow {
         self.with(|field, now| field.restart_gateway(now, place));
     }
 
-    /// Makes a gateway send its datagrams to other nodes than before.
+    /// Makes a gateway switch to another node. The gateway's PUSH and PULL sockets each choose
+    /// their own destination.
     pub(super) fn hop(&self, place: usize) {
         self.with(|field, now| field.hop(now, place));
     }
@@ -125,18 +128,18 @@ impl Meadow {
         self.with(|field, now| field.reboot(now, place, memory_lost));
     }
 
-    /// Makes all devices join again, each after a random delay of at most `within`.
+    /// Makes every device send a new join-request, each after a random delay of at most `within`.
     pub(super) fn join_storm(&self, within: Duration) {
         self.with(|field, now| field.join_storm(now, within));
     }
 
-    /// Ends the workload, and stops the random loss of frames. From now on, gateways send datagrams
-    /// only to nodes in `core`.
+    /// Ends the workload, and stops the random loss of frames. After this call, gateways send
+    /// datagrams only to the given nodes. The simulator has healed the faults on these nodes.
     pub(super) fn rest(&self, core: &BTreeSet<NodeId>) {
         self.with(|field, now| field.rest(now, core));
     }
 
-    /// Returns whether any device is sending a frame or waiting for an answer.
+    /// Returns whether any device is transmitting a frame or waiting for a downlink.
     pub(super) fn is_busy(&self) -> bool {
         held(&self.ground).field.is_busy()
     }
@@ -146,8 +149,8 @@ impl Meadow {
         self.with(|field, now| field.order(now, place, order));
     }
 
-    /// Returns whether a device is busy, and how many joins, acknowledgements and downlinks it has
-    /// had.
+    /// Returns whether a device is transmitting or waiting for a downlink. Also returns the
+    /// device's counts of joins, acknowledgements and downlinks.
     pub(super) fn look(&self, place: usize) -> (bool, Outcomes) {
         held(&self.ground).field.look(place)
     }

@@ -1,16 +1,20 @@
 //! Runs one simulation, that is, one scenario with one seed. A simulation has four phases:
 //!
-//! 1. *Setup*: The nodes form a cluster, the test operator registers devices and gateways, and the
-//!    MQTT clients subscribe. No fault happens during the setup.
-//! 2. *Safety*: For the scenario's `duration`, devices send uplinks and faults happen.
-//! 3. *Liveness*: The simulator selects at random a majority of the nodes, some gateways and some
-//!    clients. The selected hosts must then recover. The simulator ends the faults on the selected
-//!    hosts, and leaves all other faults active. The selected nodes must accept API calls again
-//!    within the time limit `ready_within`. The selected clients must get every event within the
-//!    time limit `settle`. A new device must join, get an acknowledgement and get a downlink, each
-//!    within `probe_tries` attempts (invariant V7).
-//! 4. *Judgement*: All nodes lose power once more, and the selected nodes start again. The
-//!    simulator then compares the nodes' event log with everything that it has observed.
+//! 1. *Setup*: The nodes form a cluster, the simulated operator registers devices and gateways, and
+//!    the MQTT clients subscribe. No faults are injected during the setup.
+//! 2. *Safety phase*: Devices send uplinks while the simulator injects faults and checks the safety
+//!    invariants. This phase lasts for the scenario's `duration`.
+//! 3. *Liveness*: The simulator checks that the cluster recovers from the faults. The simulator
+//!    randomly picks some gateways, some clients, and a majority of the nodes. The chosen nodes,
+//!    gateways and clients are known as the *core*. The simulator heals only the faults that affect
+//!    the chosen hosts, and leaves all other faults active. The chosen nodes must accept API calls
+//!    again within the time limit `ready_within`. The chosen MQTT clients must receive every event
+//!    before the `settle` timeout expires. Finally, a new device must join, receive an
+//!    acknowledgement and receive a downlink (invariant V7). The scenario key `probe_tries` limits
+//!    the number of attempts for each step.
+//! 4. *Final check*: The simulator cuts the power of all nodes. The simulator then restarts only
+//!    the *core* nodes, which form a majority of the cluster. The simulator then compares the
+//!    nodes' event log with its own observations from the run.
 
 mod accord;
 mod adversary;
@@ -99,12 +103,14 @@ use stranger::Stranger;
 /// Time limit for the setup phase of a run.
 const SETUP_MAX: Duration = Duration::from_secs(60);
 
-/// Highest network latency at which nodes can still answer in every receive window. At a higher
-/// latency, the checkers accept late downlinks.
+/// Highest network latency at which nodes are expected to meet every receive window. If a scenario
+/// allows a network latency above `LATENCY_MAX`, a late downlink is not a violation.
 const LATENCY_MAX: Duration = Duration::from_millis(20);
 
-/// Returns the maximum memory and the maximum number of tasks in the run (invariant S21). A cluster
-/// of several nodes gets a higher task limit, because clients can move between its nodes.
+/// Returns the run's limits on memory usage and on the number of async tasks (invariant S21). In a
+/// multi-node cluster, MQTT clients can move between nodes, and each connection needs async tasks
+/// on its node. In a multi-node run, the limit on async tasks therefore grows with the number of
+/// MQTT clients.
 fn bounds(scenario: &Scenario) -> Bounded {
     let roaming = if scenario.nodes.count > 1 { scenario.clients.count as usize } else { 0 };
     Bounded::new(scenario.bounds.memory_mib.into(), roaming)
@@ -132,7 +138,7 @@ pub fn run(scenario: &Scenario, seed: u64, bug: Option<Bug>, record: &Record) ->
     record.report(&scenario.title, seed)
 }
 
-/// Catches the text of a panic, so that the text does not interrupt the printed trace.
+/// Captures panic messages, so that they do not appear in the middle of the printed trace.
 struct Panics(Arc<Mutex<Option<String>>>);
 
 impl Panics {
@@ -175,10 +181,10 @@ struct World {
     hosts: BTreeMap<String, NodeId>,
     clients: Vec<(String, Standing)>,
     shelf: Option<Shelf>,
-    /// The active faults, with the numbers of their tasks as keys.
+    /// The active faults, keyed by the sequence number of the task that runs each fault.
     active: Mutex<BTreeMap<usize, Fault>>,
-    /// The network links that each active fault has changed, with the numbers of the faults' tasks
-    /// as keys.
+    /// Maps each active fault to the network links that it has modified. The keys are the same as
+    /// in the `active` map.
     laid: Mutex<BTreeMap<usize, Laid>>,
     bounded: Mutex<Bounded>,
 }
@@ -289,9 +295,11 @@ impl World {
         }
     }
 
-    /// Waits until all nodes selected by `is_meant` answer API calls.
+    /// Waits until all selected nodes respond to API calls. The closure `is_meant` selects the
+    /// nodes.
     ///
-    /// * Errors: names the first node that does not answer within `limit`.
+    /// * Errors: a node does not respond within `limit`. The error message names the first
+    ///   unresponsive node.
     async fn serve_within(
         &self,
         limit: Duration,
@@ -307,7 +315,8 @@ impl World {
         Ok(())
     }
 
-    /// Registers all devices, gateways and accounts again, because the new cluster is empty.
+    /// Registers all devices, gateways and accounts again, after the cluster has been replaced by a
+    /// new, empty one.
     async fn provision_again(&self) -> Result<(), String> {
         self.serve_within(SETUP_MAX, |_| true).await?;
         self.record.introduce_cluster(self.operator.cluster().await?);
@@ -368,7 +377,8 @@ impl World {
         Ok(())
     }
 
-    /// Lets the run's [`Record`] check all data that nodes send or store.
+    /// Installs callbacks on the simulated network and disks. The callbacks capture all data that
+    /// the nodes send or store, and [`Record`] checks this data.
     fn tap(&self) {
         let lanes: BTreeMap<NodeId, String> =
             self.machines.iter().map(|one| (one.id(), one.name().to_owned())).collect();
@@ -403,7 +413,7 @@ impl World {
         }));
     }
 
-    /// Applies the scenario's settings for single network links.
+    /// Applies the scenario's settings for individual network links.
     fn differ(&self) {
         for link in &self.scenario.link {
             let (Some(&from), Some(&to)) = (self.hosts.get(&link.from), self.hosts.get(&link.to))
@@ -442,7 +452,7 @@ impl World {
         Ok(())
     }
 
-    /// Adds a simulated host on which the attacker pretends to be a gateway.
+    /// Adds a simulated host from which the attacker impersonates a gateway.
     async fn let_in_adversary(&mut self, place: u32, face: GatewayEui) -> Result<(), String> {
         let (id, address) = self.host(&format!("adv{}", place + 1), 9, place);
         self.record.introduce_gateway(address, face);
@@ -450,8 +460,8 @@ impl World {
         Ok(())
     }
 
-    /// Adds the host of an attacker who does not know the cluster's secret cookie. If there is only
-    /// one node, the function adds no host.
+    /// Adds a simulated host for an attacker who tries to connect to the nodes' peer ports without
+    /// knowing the cluster cookie. Does nothing in a single-node scenario.
     fn let_in_stranger(&mut self) -> Result<(), String> {
         if self.machines.len() < 2 {
             return Ok(());
@@ -482,8 +492,8 @@ impl World {
         Ok(())
     }
 
-    /// Runs the safety phase, in which devices send uplinks and faults happen. Each fault runs in a
-    /// separate task.
+    /// Runs the phase that tests the safety invariants: devices send uplinks while the simulator
+    /// injects faults. Each fault runs in a separate task.
     async fn suffer(self: &Arc<Self>) {
         let begin = virtual_now();
         self.record.begins();
@@ -510,13 +520,14 @@ impl World {
         }
     }
 
-    /// Returns a list with one function per node. Each function calls the API of its node.
+    /// Returns one closure per node for calling that node's API.
     fn doors(&self) -> Vec<Door> {
         let door = |machine: Machine| door_of(move || machine.node());
         self.machines.iter().cloned().map(door).collect()
     }
 
-    /// Registers the test objects that the simulated API clients read and change.
+    /// Creates the objects, such as devices and gateways, that the simulated API clients read and
+    /// modify.
     async fn prepare_shelf(&mut self) -> Result<(), String> {
         if self.scenario.callers.count == 0 {
             return Ok(());
@@ -559,8 +570,8 @@ async fn bind_two(id: NodeId) -> Result<[Arc<UdpSocket>; 2], String> {
     sockets.map_err(|error| error.to_string())
 }
 
-/// Returns the name and the EUI of each gateway. The scenario can add gateways that wrongly use the
-/// EUI of the first gateway.
+/// Returns the name and the EUI of each gateway. A scenario can add misconfigured gateways that
+/// have the same EUI as the first gateway.
 fn gateways(scenario: &Scenario) -> Vec<(String, GatewayEui)> {
     (0..scenario.gateways.total())
         .map(|place| {

@@ -1,12 +1,13 @@
-//! Simulates a device. The device tries to join until it succeeds, and then sends uplinks. At
-//! times, the device joins again or restarts.
+//! Simulates a device. The device sends join-requests until it is activated, and then sends
+//! uplinks. Occasionally, the device joins again or reboots.
 //!
-//! Each uplink has a unique payload, so that the checkers can distinguish any two uplinks. The
-//! payload consists of the device's index, a running number and some random bytes. Only one kind of
-//! device can send the same uplink again: an ABP device that may restart its frame counter. After a
-//! loss of memory, half of the devices of this kind repeat their old payloads.
+//! Uplinks normally have unique payloads, so that the checkers can distinguish any two uplinks. The
+//! payload consists of the device's index, a sequence number and a few random bytes. Some devices
+//! deliberately repeat their payloads. Some ABP devices are allowed to reset their frame counter.
+//! After each reset, half of these ABP devices send their old payloads again in the original order.
 //!
-//! Each device has separate random generators, for example for its uplinks and for its reception.
+//! Each device has separate random number generators for different purposes, such as creating
+//! uplinks and receiving downlinks.
 
 use std::time::Duration;
 
@@ -25,17 +26,18 @@ use crate::oracle::{Fact, Judgement, Reading};
 
 /// FPort of all application payloads.
 pub(super) const PORT: u8 = 10;
-/// Pause before a device tries again to join.
+/// Delay before a device retries a failed join.
 const JOIN_AGAIN: std::ops::Range<Duration> = Duration::from_secs(2)..Duration::from_secs(8);
 /// Time that a device needs to restart.
 const BOOT: std::ops::Range<Duration> = Duration::from_millis(500)..Duration::from_secs(3);
-/// Maximum number of random bytes at the end of a payload. At the slowest data rate, the payload
-/// and the MAC commands must fit into 11 bytes.
+/// Maximum number of random bytes at the end of a payload. The limit is low because the payload and
+/// the MAC commands together must fit into 11 bytes at the slowest data rate.
 const FILLING_LEN_MAX: usize = 4;
-/// Share of uplinks with a DeviceTimeReq. An equal share contains a LinkCheckReq.
+/// Probability that a device adds a DeviceTimeReq to an uplink. A LinkCheckReq is just as likely as
+/// a DeviceTimeReq, and the device decides on each request independently.
 const ASKS: f64 = 0.1;
 
-/// An action that the simulator can demand from a device.
+/// An action that the simulator can order a device to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
     /// Send a join-request.
@@ -47,9 +49,10 @@ pub(super) enum Order {
 /// The behaviour of a simulated device.
 #[derive(Clone, Debug)]
 struct Habits {
-    /// Pause between two uplinks, or `None` if the device sends only on demand.
+    /// Interval between uplinks, or `None` if the device sends only when the simulator tells it to.
     every: Option<SpanRange>,
-    /// Time between a join and the next one, or `None` if the device never joins again by itself.
+    /// Interval at which an activated device sends a new join-request, or `None` if the device does
+    /// not rejoin periodically.
     rejoin_every: Option<SpanRange>,
     confirmed: f64,
 }
@@ -62,14 +65,16 @@ pub(super) struct Outcomes {
     pub(super) downlinks: u32,
 }
 
-/// The random generators of a device.
+/// The random number generators of a device.
 struct Streams {
     workload: Dice,
-    /// Decides which frames the device receives.
+    /// Random number generator that decides which downlinks the device receives.
     ears: Dice,
-    /// Decides when the device joins again by itself.
+    /// Random number generator for the intervals between the device's periodic rejoins.
     rejoins: Dice,
-    /// Decides when the device joins during a join storm, and how long a restart takes.
+    /// Random number generator that decides how long each reboot takes. When the simulator makes
+    /// all devices rejoin, this generator also decides how long the device waits before its
+    /// join-request.
     moods: Dice,
 }
 
@@ -84,27 +89,29 @@ pub(super) struct Mote {
     record: Record,
     /// The time at which the device next sends an uplink or tries to join.
     next: Option<Instant>,
-    /// The time at which the device joins again although it has a session.
-    rejoins_at: Option<Instant>,
-    /// True while the device tries to join. While the device tries to join, it does not use its old
+    /// The time at which the device will send a new join-request, even though it already has a
     /// session.
+    rejoins_at: Option<Instant>,
+    /// True while the device tries to join. A device does not use its old session while it is
+    /// trying to join.
     joining: bool,
     /// True if the device has already sent a frame.
     begun: bool,
     numbers: u32,
     place: u32,
-    /// The device's earlier uplinks, or `None` if the device never repeats them after a loss of
-    /// memory.
+    /// The uplinks that the device has sent so far. After a reset, the device sends the uplinks in
+    /// this list again. `None` if the device never resends old uplinks.
     script: Option<Vec<AppUplink>>,
     sending: Option<AppUplink>,
     /// The frame that the device is receiving.
     hearing: Option<Bytes>,
-    /// True for the extra device that tests the network at the end of a run.
+    /// True if this device is the probe, which the simulator uses at the end of a run to check that
+    /// the server still works.
     is_probe: bool,
 }
 
 impl Mote {
-    /// Creates the device with the index `place`.
+    /// Creates a simulated device. `place` is the device's index among all devices.
     pub(super) fn new(scenario: &Scenario, seed: Seed, place: u32, record: &Record) -> Self {
         let workload = &scenario.workload;
         let habits = Habits {
@@ -115,8 +122,9 @@ impl Mote {
         Self::build(scenario, seed, (place, format!("dev{}", place + 1)), habits, record)
     }
 
-    /// Creates the extra device that tests the network at the end of a run. The extra device sends
-    /// only on demand.
+    /// Creates the probe device. The simulator uses this device at the end of a run to check that
+    /// the server still works. This device sends no periodic uplinks, and transmits only when the
+    /// simulator tells it to.
     pub(super) fn probe(scenario: &Scenario, seed: Seed, record: &Record) -> Self {
         let habits = Habits { every: None, rejoin_every: None, confirmed: 1.0 };
         let who = (scenario.devices.count, "probe".to_owned());
@@ -139,9 +147,9 @@ impl Mote {
             rejoins: stream("rejoins"),
             moods: stream("moods"),
         };
-        // Only a few devices can send the same payload twice, and only after a loss of memory. If a
-        // device cannot send the same payload twice, the checkers notice each lost or repeated
-        // uplink.
+        // Some ABP devices are allowed to reset their frame counter. Half of these ABP devices then
+        // send their old payloads again. All other devices send unique payloads, which lets the
+        // checkers detect every lost or duplicated uplink.
         let is_forgetful = place.is_multiple_of(2)
             && root.personal.as_ref().is_some_and(|personal| personal.may_reset);
         Self {
@@ -169,12 +177,13 @@ impl Mote {
         self.device.dev_eui()
     }
 
-    /// Returns the keys and the session that the test operator registers for the device.
+    /// Returns the keys and the session that the simulated operator registers for the device.
     pub(super) fn root(&self) -> Root {
         self.root.clone()
     }
 
-    /// Starts the device's workload after a random delay from the range `joins_at`.
+    /// Schedules the device's first transmission after a random delay. The delay before the first
+    /// transmission is chosen from the range `joins_at`.
     pub(super) fn wake_up(&mut self, now: Instant, joins_at: &SpanRange) {
         let delay = self.streams.workload.between(&joins_at.0);
         if self.habits.every.is_some() {
@@ -182,15 +191,15 @@ impl Mote {
         }
     }
 
-    /// Stops the device's workload. The device still completes an uplink or a join that has already
-    /// begun.
+    /// Stops the device from scheduling any more uplinks or joins. The device still completes an
+    /// uplink or a join that is in progress.
     pub(super) fn rest(&mut self) {
         self.next = None;
         self.rejoins_at = None;
         self.habits.every = None;
     }
 
-    /// Returns whether the device is sending a frame or waiting for an answer.
+    /// Returns whether the device is transmitting a frame or waiting for a downlink.
     pub(super) fn is_busy(&self) -> bool {
         self.device.is_busy()
     }
@@ -204,7 +213,7 @@ impl Mote {
     /// Returns the time of the device's next action.
     pub(super) fn due(&self) -> Option<Instant> {
         let exchange = self.device.poll_timeout().map(|(at, _)| at);
-        // While the device is sending or waiting for an answer, it starts nothing new.
+        // A device starts no new action while it is transmitting or waiting for a downlink.
         exchange.or_else(|| [self.next, self.rejoins_at].into_iter().flatten().min())
     }
 
@@ -244,8 +253,8 @@ impl Mote {
         self.record.fact(&self.name, text, fact);
     }
 
-    /// Makes the device join again after a random delay of at most `within`. Does nothing if the
-    /// device uses ABP or has not sent anything yet.
+    /// Makes the device send a new join-request after a random delay of at most `within`. Does
+    /// nothing if the device uses ABP or has not sent anything yet.
     pub(super) fn storm(&mut self, now: Instant, within: Duration) {
         let delay = self.streams.moods.between(&(Duration::ZERO..within));
         if self.begun && self.root.personal.is_none() && self.habits.every.is_some() {
@@ -282,10 +291,12 @@ impl Mote {
         Ok(())
     }
 
-    /// Returns the device's next uplink with a random payload. A device that has lost its memory
-    /// may return its old uplinks again. Every call uses the same number of random values.
+    /// Returns the device's next uplink with a random payload. Some devices resend their old
+    /// uplinks in order after a frame counter reset. While a device is resending old uplinks, the
+    /// function returns them instead of new ones. The function generates a random payload even if
+    /// it returns an old uplink, so that resending does not shift the sequence of random numbers.
     ///
-    /// * `confirmed`: the probability that the uplink asks for an acknowledgement.
+    /// * `confirmed`: the probability that the uplink is a confirmed uplink.
     fn reading(&mut self, confirmed: f64) -> AppUplink {
         self.numbers += 1;
         let [_, _, place @ ..] = self.place.to_be_bytes();
@@ -325,8 +336,8 @@ impl Mote {
         }
     }
 
-    /// Delivers a gateway's frame to the device, which has just opened a receive window. Every call
-    /// uses the same number of random values.
+    /// Delivers a downlink to a device that has just opened a receive window. Each call draws a
+    /// fixed number of random values, whether or not the device receives the frame.
     ///
     /// * `chance`: the probability that the device receives the frame.
     pub(super) fn hear(&mut self, frame: &OnAir, chance: f64) {
@@ -337,8 +348,8 @@ impl Mote {
         }
     }
 
-    /// Returns the next frame that the device wants to send, if any. Records all other reports of
-    /// the device, such as a received downlink.
+    /// Returns the next frame that the device wants to send, if any. Also records any other events
+    /// that the device reports, such as a received downlink.
     pub(super) fn poll_frame(&mut self, now: Instant) -> Option<(OnAir, Carried)> {
         while let Some(effect) = self.device.poll_effect() {
             match effect {

@@ -1,9 +1,10 @@
-//! Simulates the operator of the network, who registers devices and gateways, queues downlinks and
-//! reads the event log.
+//! Simulates the person who operates the network. This simulated operator registers devices and
+//! gateways, queues downlinks and reads the event log.
 //!
-//! The test operator calls the API with the rights of a local user on a node's host. Each call goes
-//! to the first node that accepts it. If no answer comes, the node may or may not have executed the
-//! call. Without an answer, the test operator repeats a registration, but never a downlink.
+//! The simulated operator calls the API with the privileges of a local user on a node's machine.
+//! Each call goes to the first node that accepts it. If an API call times out, the node might still
+//! have executed it. After a timeout, the simulated operator retries calls that create devices,
+//! gateways and similar objects, but never a call that queues a downlink.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -30,7 +31,7 @@ use crate::dice::Dice;
 use crate::oracle::{Answer, Fact};
 use crate::runtime::{MadsimRuntime, held, sleep_virtual};
 
-/// Name of the tenant that exists when the cluster is new.
+/// Name of the tenant that every new cluster starts with.
 pub(super) const TENANT: &str = "home";
 /// Name of the application to which all devices of the scenario belong.
 const APPLICATION: &str = "meters";
@@ -40,39 +41,42 @@ const STRANGERS: &str = "strangers";
 const PROFILE: &str = "class A";
 /// Name of the device profile for ABP devices.
 const PROFILE_ABP: &str = "class A, personalised";
-/// Number of devices that the test operator registers at the same time.
+/// Number of devices that the simulated operator registers concurrently.
 const REGISTERS_AT_ONCE: usize = 128;
-/// How long the test operator waits for an answer.
+/// Timeout for the simulated operator's API calls.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long the test operator repeats a failed registration, and the pause between two attempts.
+/// Total time for which the simulated operator keeps retrying a registration, and the delay between
+/// retries.
 const INSISTS: Duration = Duration::from_secs(60);
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(500);
-/// Maximum number of event log rows in one answer of the API.
+/// Maximum number of event log rows to request in one API call.
 const PAGE: u32 = 500;
-/// Share of downlinks that ask the device for an acknowledgement.
+/// Fraction of queued downlinks that are confirmed downlinks.
 const CONFIRMED: f64 = 0.3;
-/// Range of the random pause before the test operator cancels a queued downlink.
+/// Range of the random delay before the simulated operator cancels a queued downlink.
 const REPENTS_AFTER: std::ops::Range<Duration> = Duration::ZERO..Duration::from_secs(8);
 
-/// The login data and the rights of an MQTT client.
+/// The credentials and permissions of an MQTT client.
 #[derive(Clone, Debug)]
 pub(super) struct Account {
     pub(super) user: String,
     pub(super) password: String,
-    /// The topic filter that the server suggests for the account, which matches the events of one
-    /// application.
+    /// The topic filter that the server suggests for the account. The filter matches the events of
+    /// one application.
     pub(super) filter: String,
-    /// A topic filter that matches everything that the account may read.
+    /// A topic filter that covers all topics readable by this account.
     pub(super) sees: String,
 }
 
-/// The nodes that the test operator can call, and the index of the node that it calls first.
+/// The list of nodes that the simulated operator can call. The field `first` is the index of the
+/// node to try first.
 struct Nodes {
     machines: Vec<Machine>,
     first: usize,
 }
 
-/// The simulated operator of the network. Clones refer to the same operator.
+/// An API client that plays the role of the network's operator. All clones of an `Operator` share
+/// the same state.
 #[derive(Clone)]
 pub(super) struct Operator {
     nodes: Arc<Mutex<Nodes>>,
@@ -80,23 +84,24 @@ pub(super) struct Operator {
 }
 
 impl Operator {
-    /// Creates a test operator that can call the given nodes, at least one.
+    /// Creates a simulated operator that sends its API calls to the given nodes. The list must not
+    /// be empty.
     pub(super) fn new(machines: &[Machine], record: &Record) -> Self {
         let nodes = Nodes { machines: machines.to_vec(), first: 0 };
         Self { nodes: Arc::new(Mutex::new(nodes)), record: record.clone() }
     }
 
-    /// Returns a test operator that calls only this node.
+    /// Returns a simulated operator that sends its API calls only to the given node.
     pub(super) fn of(&self, machine: &Machine) -> Self {
         Self::new(std::slice::from_ref(machine), &self.record)
     }
 
-    /// Makes the test operator call only these nodes from now on.
+    /// Restricts the simulated operator's future API calls to the given nodes.
     pub(super) fn stay_with(&self, machines: Vec<Machine>) {
         *held(&self.nodes) = Nodes { machines, first: 0 };
     }
 
-    /// Returns the nodes in the order in which the test operator calls them.
+    /// Returns the nodes in the order in which the simulated operator tries them.
     fn order(&self) -> Vec<Machine> {
         let nodes = held(&self.nodes);
         let mut order = nodes.machines.clone();
@@ -104,36 +109,37 @@ impl Operator {
         order
     }
 
-    /// Returns the name of the node that the test operator will call first. The test operator
-    /// prefers the node that has answered the latest call. If a call gets no answer, the test
-    /// operator continues with the next node in the list.
+    /// Returns the name of the node that the next API call will try first. An API call first tries
+    /// the node that responded to the previous call. If a call times out, the following call starts
+    /// with the next node in the list.
     fn asked_last(&self) -> String {
         let nodes = held(&self.nodes);
         nodes.machines.get(nodes.first).map_or("", Machine::name).to_owned()
     }
 
-    /// Sets the node that the test operator will call first.
+    /// Sets the node that the next API call will try first.
     ///
-    /// * `behind`: the distance from `machine` to this node in the list of nodes, or 0 for
-    ///   `machine` itself.
+    /// * `behind`: how many positions after `machine` the preferred node is in the node list. With
+    ///   an offset of 0, the call tries `machine` first. With an offset of 1, it tries the machine
+    ///   after `machine` in the list.
     fn prefer(&self, machine: &Machine, behind: usize) {
         let mut nodes = held(&self.nodes);
         let place = nodes.machines.iter().position(|one| one.id() == machine.id());
         nodes.first = place.map_or(0, |place| (place + behind) % nodes.machines.len());
     }
 
-    /// Calls the API with the rights of a local user on a node's host.
+    /// Calls the API with the privileges of a local user on a node's machine.
     ///
-    /// Errors: the text of the API error. If no answer came in time, the node may still have
-    /// executed the call.
+    /// Errors: the text of the API error. If the call timed out, the node might still have executed
+    /// it.
     pub(super) async fn call(&self, operation: Operation) -> Result<Outcome, String> {
         self.try_call(operation).await.map_err(|error| error.to_string())
     }
 
-    /// Calls the API of the first node that accepts the call.
+    /// Tries an API call on one node after another, until a node accepts it.
     ///
     /// Errors: the API error of the node. The error is `Starting` if no node is running, and
-    /// `UnknownOutcome` if no answer came in time.
+    /// `UnknownOutcome` if the call timed out.
     pub(super) async fn try_call(&self, operation: Operation) -> Result<Outcome, ApiError> {
         let mut refused = ApiError::Unavailable(Unavailable::Starting);
         for machine in self.order() {
@@ -141,8 +147,8 @@ impl Operator {
             let call = node.call(Credentials::Local, operation.clone());
             let answer = MadsimRuntime::timeout(PATIENCE, call).await;
             match answer.unwrap_or(Err(ApiError::UnknownOutcome)) {
-                // After the error `Unavailable`, the node has certainly not executed the call. The
-                // test operator can therefore try the next node.
+                // The error `Unavailable` guarantees that the node did not execute the call. It is
+                // therefore safe to retry the call on the next node.
                 Err(why @ ApiError::Unavailable(_)) => refused = why,
                 answer => {
                     let silent = matches!(answer, Err(ApiError::UnknownOutcome));
@@ -154,11 +160,14 @@ impl Operator {
         Err(refused)
     }
 
-    /// Calls an API operation that creates an object. Repeats the call if no node accepts it or if
-    /// no answer comes.
+    /// Calls an API operation that creates an object. Retries the call if no node accepts it or if
+    /// it times out.
     ///
-    /// * Returns `None` if an earlier attempt has created the object, but its answer was lost.
-    /// * Errors: the text of the last API error, if a node refuses the operation or the time is up.
+    /// * Returns `Ok(None)` if a retry finds that the object has already been created.
+    ///   `AlreadyExists` on a retry means that an earlier attempt succeeded, but the response was
+    ///   lost.
+    /// * Errors: fails if a node rejects the operation, or if the retry deadline passes. The error
+    ///   is the message of the last API error.
     async fn make(&self, operation: &Operation) -> Result<Option<Outcome>, String> {
         let (mut tried, end) = (false, virtual_now() + INSISTS);
         loop {
@@ -285,9 +294,10 @@ impl Operator {
         Ok(())
     }
 
-    /// Returns the session of an ABP device, as the API expects it. The session contains the next
-    /// uplink counter value and the next downlink counter value. A server that has lost its data
-    /// can therefore continue without using a downlink counter value twice.
+    /// Returns an ABP device's session in the format that the API expects. The session contains the
+    /// next uplink frame counter and the next downlink frame counter. The simulator sets the
+    /// downlink frame counter to the first unused value. This prevents counter reuse when a device
+    /// is registered again after the cluster has lost its data.
     fn activation(&self, dev_eui: DevEui, personal: &Personal) -> DeviceActivation {
         let (network, application) = match &personal.keys {
             SessionKeys::V1_0 { nwk_s_key, app_s_key } => (nwk_s_key, app_s_key),
@@ -304,7 +314,7 @@ impl Operator {
         }
     }
 
-    /// Creates an MQTT account with the rights that a client in this role needs.
+    /// Creates an MQTT account with the permissions that a client in the given role needs.
     ///
     /// Errors: the text of the API error.
     pub(super) async fn account(&self, name: &str, part: Part) -> Result<Account, String> {
@@ -330,8 +340,9 @@ impl Operator {
             match self.make(&create).await? {
                 Some(Outcome::MqttUserCreated(made)) => break made,
                 Some(_) => return Err("an account was asked for, something else came".to_owned()),
-                // The account exists, but the answer with its password was lost. The test operator
-                // deletes the account and creates it again.
+                // An earlier attempt created the account, but the response was lost. The API
+                // reveals the password only in that response. Delete the account and create it
+                // again.
                 None => {
                     self.call(Operation::DeleteMqttUser(name.to_owned())).await?;
                 }
@@ -343,7 +354,7 @@ impl Operator {
         Ok(Account { user: made.name, password: made.password, filter: made.topic, sees })
     }
 
-    /// Creates the second application, which has no devices, unless it exists.
+    /// Creates an additional application without devices, unless that application already exists.
     async fn found_strangers(&self) -> Result<(), String> {
         let application = Application {
             name: STRANGERS.to_owned(),
@@ -356,10 +367,11 @@ impl Operator {
         }
     }
 
-    /// Queues a downlink with a unique payload. The test operator does not repeat this call if it
-    /// fails. Every call uses the same number of random values.
+    /// Queues a downlink with a unique payload. The API call is not retried if it fails. The
+    /// function always consumes the same amount of randomness, whether or not it decides to cancel
+    /// the downlink.
     ///
-    /// * `cancel`: the probability that the test operator later tries to cancel the downlink.
+    /// * `cancel`: the probability that the simulated operator later tries to cancel the downlink.
     pub(super) async fn enqueue(&self, dev_eui: DevEui, number: u32, cancel: f64, dice: &mut Dice) {
         let (confirmed, repents) = (dice.chance(CONFIRMED), dice.chance(cancel));
         let pause = dice.between(&REPENTS_AFTER);
@@ -394,7 +406,7 @@ impl Operator {
         }
     }
 
-    /// Returns all rows of the event log with a number above `after`, in order.
+    /// Returns, in order, all event log rows whose sequence number is greater than `after`.
     ///
     /// Errors: the text of the API error.
     pub(super) async fn events(&self, after: u64) -> Result<Vec<EventItem>, String> {
@@ -427,7 +439,8 @@ const fn mac_version(version: DeviceVersion) -> &'static str {
     }
 }
 
-/// Converts the result of an API call to an [`Answer`]: done, refused or unknown.
+/// Converts the result of an API call into an [`Answer`], which says whether the call succeeded,
+/// was rejected or has an unknown outcome.
 pub(super) fn answer_of(result: &Result<Outcome, ApiError>) -> Answer {
     match result {
         Ok(_) => Answer::Done,

@@ -1,8 +1,9 @@
-//! Draws a run for the HTML report. The drawing shows frames as arrows, faults as shaded areas, and
-//! other lines of the trace as symbols.
+//! Builds the timeline diagram of a run for the HTML report. The diagram shows frames as arrows,
+//! faults as shaded areas, and all other events as symbols.
 //!
-//! The drawing does not influence the run. An uplink has one arrow to each gateway that receives
-//! it. The arrows change their colour when the event log contains the uplink.
+//! Building the diagram does not affect the run. The diagram shows each uplink as one arrow from
+//! the device to each receiving gateway. An uplink's arrows in the diagram change colour when the
+//! uplink appears in the event log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,11 +20,12 @@ use crate::picture::{
     SpanKind, Verdict,
 };
 
-/// Maximum number of uplinks whose arrows can still change. If there are more uplinks, the arrows
-/// of the oldest uplinks keep their appearance.
+/// Maximum number of pending uplinks that are tracked for the timeline diagram. The diagram draws
+/// an uplink as arrows, which change colour when the cluster accepts the uplink. Uplinks beyond
+/// this limit are no longer tracked, so the diagram never shows them as accepted.
 const OPEN_MAX: usize = 20_000;
 
-/// Draws one run for the HTML report.
+/// Builds the timeline diagram of one run for the HTML report.
 #[derive(Debug)]
 pub(super) struct Painter {
     builder: PictureBuilder,
@@ -31,12 +33,13 @@ pub(super) struct Painter {
     gateways: BTreeMap<GatewayEui, LaneId>,
     /// The time at which each uplink was last sent.
     sent: BTreeMap<Reading, Duration>,
-    /// The arrows of each uplink, from the device to the gateways.
+    /// The arrows that represent each pending uplink in the timeline diagram. An uplink is drawn as
+    /// one arrow from the device to each receiving gateway.
     heard: BTreeMap<UplinkId, Vec<ArrowId>>,
-    /// The uplinks that a node has kept on its disk, and that are not accepted yet.
+    /// The uplinks that a node has buffered on its disk, and that the cluster has not accepted yet.
     kept: BTreeSet<UplinkId>,
     accepted: BTreeMap<Reading, Duration>,
-    /// The arrow of each downlink that a node has sent to a gateway.
+    /// The diagram's arrows for downlinks sent from a node to a gateway.
     handed: BTreeMap<Order, ArrowId>,
     /// The node to which each MQTT client is connected.
     nodes: BTreeMap<LaneId, LaneId>,
@@ -44,7 +47,7 @@ pub(super) struct Painter {
     phase: SpanId,
 }
 
-/// Returns the kind of host or device to which a name in the trace belongs.
+/// Classifies a name such as "n1" or "gw2" as a node, gateway, device and so on.
 fn kind_of(name: &str) -> LaneKind {
     match name.trim_end_matches(|c: char| c.is_ascii_digit()) {
         "n" => LaneKind::Node,
@@ -100,7 +103,7 @@ fn span_of(kind: FaultKind) -> SpanKind {
     }
 }
 
-/// Returns whether a fault of this kind has no duration.
+/// Returns whether a fault of this kind is instantaneous, rather than lasting for a period of time.
 fn is_a_moment(kind: FaultKind) -> bool {
     let (needed, allowed) = kind.keys();
     !needed.iter().chain(allowed).any(|key| *key == scenario::Key::Lasts)
@@ -160,14 +163,15 @@ impl Painter {
         self.builder.lane(name, kind_of(name))
     }
 
-    /// Draws a symbol for a line of the trace that describes no observation.
+    /// Shows a text note as a symbol in the timeline diagram. The invariant checkers never see this
+    /// text.
     pub(super) fn note(&mut self, at: Duration, lane: &str, text: &str) {
         let lane = self.lane(lane);
         let kind = if text.starts_with("unmet: ") { EventKind::Unmet } else { EventKind::Note };
         self.builder.event(at, lane, kind, text);
     }
 
-    /// Draws a violation.
+    /// Adds an invariant violation to the diagram.
     pub(super) fn violation(&mut self, violation: &Violation) {
         let lane = self.lane("world");
         let text = violation.to_string();
@@ -175,15 +179,15 @@ impl Painter {
         self.builder.violation(violation.at, violation.invariant, &[], &violation.text);
     }
 
-    /// Marks the beginning of a new phase of the run.
+    /// Marks the point on the timeline at which the next phase of the simulation begins.
     fn phase(&mut self, at: Duration, name: &str) {
         self.builder.span_ends(self.phase, at);
         self.phase = self.builder.span(at, SpanKind::Phase, &[], name);
     }
 
-    /// Draws an observation.
+    /// Adds an observed event (a `Fact`) to the diagram.
     ///
-    /// * `text`: the line that describes the observation in the trace.
+    /// * `text`: the trace line that describes the event.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no arrow")]
     pub(super) fn fact(&mut self, at: Duration, lane_name: &str, text: &str, fact: &Fact) {
         let lane = self.lane(lane_name);
@@ -226,7 +230,8 @@ impl Painter {
         }
     }
 
-    /// Marks in the drawing when the devices begin to send and the faults begin.
+    /// Marks the point on the timeline at which devices start sending uplinks and fault injection
+    /// begins.
     pub(super) fn begins(&mut self, at: Duration) {
         self.phase(at, "faults");
     }
@@ -307,7 +312,8 @@ impl Painter {
         self.builder.settle(arrow, Some(at), verdict, "");
     }
 
-    /// Draws a symbol if a device has rejected a downlink because of its frame counter.
+    /// Adds a fault symbol to the timeline diagram if a device has rejected a downlink because of
+    /// the frame counter.
     fn judged(&mut self, at: Duration, device: DevEui, judgement: Judgement, text: &str) {
         let Some(&lane) = self.devices.get(&device) else { return };
         if judgement == Judgement::Counter {
@@ -315,7 +321,7 @@ impl Painter {
         }
     }
 
-    /// Draws an arrow for a message from a node to an MQTT client.
+    /// Draws a message as an arrow from the sending node to the receiving MQTT client.
     fn message(&mut self, at: Duration, to: LaneId, label: &str, text: &str) {
         let Some(&from) = self.nodes.get(&to) else { return };
         self.builder.arrow(Arrow {
@@ -329,7 +335,7 @@ impl Painter {
         });
     }
 
-    /// Draws an arrow for a finished API call.
+    /// Adds an arrow to the diagram for a completed API call.
     fn call(&mut self, at: Duration, from: LaneId, node: &str, answer: Answer, text: &str) {
         let to = self.lane(node);
         let verdict = match answer {
@@ -357,7 +363,8 @@ impl Painter {
             }
             return;
         }
-        // Only the names of hosts and devices end with a digit, unlike words such as `all`.
+        // Extract the names of the affected hosts and devices from the fault's `target`. A name
+        // such as `n1` ends in a digit, whereas a keyword such as `all` does not.
         let is_name = |word: &&str| word.ends_with(|c: char| c.is_ascii_digit());
         let names: Vec<&str> = target.split_whitespace().filter(is_name).collect();
         let lanes: Vec<LaneId> = names.into_iter().map(|name| self.lane(name)).collect();
@@ -370,9 +377,9 @@ impl Painter {
         }
     }
 
-    /// Adds the results of the run and returns the complete drawing.
+    /// Completes the timeline diagram with a summary of the run's results, and returns the diagram.
     ///
-    /// * `replay`: the command that repeats the run.
+    /// * `replay`: the command line that reproduces the run.
     pub(super) fn finish(self, scenario: &Scenario, report: &Report, replay: &str) -> Picture {
         let counts = &report.counts;
         let counts = [

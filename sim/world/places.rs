@@ -1,8 +1,8 @@
 //! Assigns the addresses at which the simulated nodes reach each other.
 //!
-//! A stopped node can get another address, like a container that is created again. The new address
-//! can be an old address of another node. Nodes that have stored the old address then reach the
-//! wrong node.
+//! A stopped node can be given a different IP address, like a container that is recreated. A node's
+//! new address might previously have belonged to another node. If node B takes over node A's old
+//! address, a peer that tries to contact A might reach B instead.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr};
@@ -13,41 +13,42 @@ use madsim::task::NodeId;
 use crate::net::Net;
 use crate::runtime::held;
 
-/// The third byte of each IPv4 address that this module assigns.
+/// Third octet of the IPv4 addresses that the simulated nodes use for peer traffic.
 const THIRD: u8 = 7;
 
-/// The addresses at which the nodes reach each other. Clones refer to the same addresses.
+/// The addresses at which the nodes reach each other. All clones share the same address table.
 #[derive(Clone)]
 pub(super) struct Places(Arc<Mutex<Inner>>);
 
 struct Inner {
-    /// The present address of each node, in the order of the nodes' indexes.
+    /// The current address of each node, in order of node index.
     used: Vec<IpAddr>,
     /// The addresses that no node uses, in the order in which they became free.
     free: VecDeque<IpAddr>,
 }
 
 impl Places {
-    /// Creates the addresses of `count` nodes, and one unused address.
+    /// Allocates addresses for `count` nodes, plus one spare address.
     pub(super) fn new(count: u8) -> Self {
         let address = |place: u8| IpAddr::V4(Ipv4Addr::new(10, 0, THIRD, place + 1));
         let (used, free) = ((0..count).map(address).collect(), VecDeque::from([address(count)]));
         Self(Arc::new(Mutex::new(Inner { used, free })))
     }
 
-    /// Returns the present address of a node.
+    /// Returns the current address of a node.
     ///
     /// * `place`: the index of the node, from 0.
     pub(super) fn of(&self, place: u8) -> IpAddr {
         held(&self.0).used[usize::from(place)]
     }
 
-    /// Returns the present addresses of all nodes.
+    /// Returns the current addresses of all nodes.
     pub(super) fn all(&self) -> Vec<IpAddr> {
         held(&self.0).used.clone()
     }
 
-    /// Gives a stopped node the address that was unused for the longest time. Returns this address.
+    /// Assigns a new IP address to a stopped node, choosing the address that has been free the
+    /// longest. Returns the node's new address.
     ///
     /// * `place`: the index of the node, from 0.
     /// * `host`: the node's host in the simulated network.

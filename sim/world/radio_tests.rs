@@ -1,5 +1,5 @@
-//! Tests short runs, each with one kind of problem for devices or gateways. The tests check that
-//! the problem really happens, and that the node handles it.
+//! Each test in this module is a short simulation that injects one kind of device or gateway fault.
+//! The tests check that the fault really occurs, and that the node copes with it.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use super::{Record, Report, run};
 use crate::runtime::held;
 use crate::trace::{Format, Trace};
 
-/// Stores the text that a run writes to its trace.
+/// An in-memory buffer that captures the trace output of a simulation.
 #[derive(Clone, Default)]
 struct Paper(Arc<Mutex<Vec<u8>>>);
 
@@ -26,16 +26,17 @@ impl Write for Paper {
     }
 }
 
-/// The result of a run and the lines of its trace. Each line consists of a time in seconds, the
-/// name of a host or device, and a text.
+/// The result of a run and the lines of its trace. Each trace line consists of a time in seconds,
+/// the name of a host or device, and a message.
 pub(super) struct Told {
     pub(super) report: Report,
     lines: Vec<(f64, String, String)>,
 }
 
 impl Told {
-    /// Returns the lines of one host or device whose text begins with `begin`. Each line is
-    /// returned as its time in seconds and the rest of its text.
+    /// Returns the trace lines that one source, such as "gw1", has written. `lane` is the name of
+    /// the source. A line is included only if it starts with the string passed in `begin`. Each
+    /// item contains the line's timestamp in seconds, and the message without the prefix.
     pub(super) fn of<'a>(
         &'a self,
         lane: &'a str,
@@ -49,8 +50,9 @@ impl Told {
         self.of(lane, begin).count()
     }
 
-    /// Checks that the run has met all expectations without a violation. Also checks that devices
-    /// have received more than `acknowledged` acknowledgements.
+    /// Asserts that the run met all of its expectations and violated no invariant. Also asserts
+    /// that the devices received enough acknowledgements: the total must exceed the `acknowledged`
+    /// argument.
     fn is_fine(&self, acknowledged: u32) {
         assert_eq!(self.report.exit_code(), 0, "{:?}", self.report);
         assert!(self.report.counts.acknowledged > acknowledged, "{:?}", self.report);
@@ -77,7 +79,7 @@ pub(super) fn tell(text: &str, seed: u64) -> Told {
     Told { report, lines: text.lines().map(line).collect() }
 }
 
-/// Returns the number at the beginning of a text.
+/// Parses the number at the start of a string.
 fn number(text: &str) -> u64 {
     text.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default().parse().unwrap()
 }
@@ -153,7 +155,8 @@ fn a_personalised_device_that_begins_anew_is_taken_at_once_where_it_may() {
     let accepted = accepted(&told);
     let again = accepted.windows(2).position(|pair| pair[1] < pair[0]).unwrap();
     assert!(again > 2 && accepted[again + 1] <= 1, "{accepted:?}");
-    // The device's downlink counter must not restart.
+    // The downlink frame counter must keep increasing, even though the device has reset its uplink
+    // counter.
     let down: Vec<u64> = told
         .of("dev1", "judges a frame: Accepted { fcnt: ")
         .map(|(_, rest)| number(rest))
@@ -198,8 +201,8 @@ fn of_twins_the_one_that_heard_a_device_answers_it() {
         let of = |lane| told.of(lane, "txpk ").filter(|(_, rest)| rest.ends_with(end)).count();
         of("gw1") + of("gw2")
     };
-    // The two gateways have different counters, so each would refuse the other gateway's downlinks
-    // as too early.
+    // Each gateway has its own timestamp counter (`tmst`). If a downlink went to the wrong gateway,
+    // its `tmst` would not match that gateway's counter, and the gateway would report `TooEarly`.
     assert!(sent("Ok") > 20 && sent("TooEarly") < 5, "each is sent its own");
     let calm = told.of("world", "calm").next().unwrap().0;
     assert_eq!(told.of("gw2", "hears").filter(|(at, _)| *at > calm).count(), 0, "taken off");
@@ -310,8 +313,9 @@ fn tx_acks_get_lost_or_come_late_and_downlinks_are_refused() {
             .sum()
     };
     assert!(both("txpk", "CollisionPacket") > 10, "refused");
-    // If a TX_ACK is lost, the node sends the downlink again for the second receive window. The
-    // gateway may still be sending the first copy when the second copy arrives.
+    // Without a TX_ACK, the node cannot know whether the gateway has accepted a downlink, so it
+    // sends the downlink again for RX2. The gateway might then receive the resent downlink while it
+    // is still transmitting the first copy.
     assert_eq!(both("dropped a datagram", ""), both("dropped a datagram", "emitting"));
     assert!(told.report.counts.downlinks > 3, "{:?}", told.report);
     let calm = told.of("world", "calm").next().unwrap().0;
@@ -319,7 +323,7 @@ fn tx_acks_get_lost_or_come_late_and_downlinks_are_refused() {
     assert_eq!(after.count(), 0, "nothing is refused any more");
 }
 
-/// Returns the nonces of a device's join-requests, and how often the device has joined.
+/// Returns the DevNonces of a device's join-requests, and the number of its successful joins.
 fn joins(told: &Told, lane: &str) -> (Vec<u64>, usize) {
     let nonces = told.of(lane, "asks to join, nonce ").map(|(_, rest)| number(rest)).collect();
     (nonces, told.count(lane, "joined as"))
@@ -490,9 +494,10 @@ fn one_trouble_more_or_less_moves_no_other_draw() {
     assert!(said.len() > 20 && (said.len() / 4..said.len()).contains(&heard.len()));
     for trouble in ["tx_refused = 1.0", "tx_ack_lost = 1.0", "late_share = 1.0"] {
         let (also_said, also_heard) = said_and_heard(trouble);
-        // If the gateway refuses the first downlink, the device also waits for the second receive
-        // window. The device then sends fewer frames, so the test compares only the frames that
-        // both runs contain.
+        // If the gateway rejects a downlink for RX1, the device receives nothing in RX1 and has to
+        // stay listening for RX2. A faulty gateway can therefore keep the device waiting longer
+        // after each uplink, so the device might send fewer uplinks. Truncate the two lists of
+        // uplinks to the same length before comparing them.
         let common = said.len().min(also_said.len());
         assert_eq!(said[..common], also_said[..common], "{trouble}");
         let common = heard.len().min(also_heard.len());

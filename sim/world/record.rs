@@ -1,8 +1,10 @@
 //! Records what happens in a run, and passes each observation to the checkers.
 //!
 //! All parts of the simulator use the same [`Record`], which also writes the run's trace. Recording
-//! influences the run in only one case: a fault can wait for an action of a node, such as an
-//! acknowledgement ([`Record::next_promise`]).
+//! an event normally has no effect on the simulation. However, a scenario can use a recorded event
+//! as the trigger for a fault. For example, the simulator can cut the power right after a node
+//! acknowledges an uplink. To inject a fault at such a moment, the simulator waits for the event
+//! with [`Record::next_promise`].
 
 mod clusters;
 mod pushed;
@@ -41,7 +43,7 @@ const VIOLATIONS_EACH_MAX: usize = 5;
 
 struct Inner {
     trace: Trace,
-    /// A node's log line is copied to the trace if it has at least this level.
+    /// Minimum severity of the node log lines that are copied to the trace.
     words: Option<tracing::Level>,
     invariants: Vec<Box<dyn Invariant + Send>>,
     violations: Vec<Violation>,
@@ -66,7 +68,7 @@ struct Inner {
     promises: Vec<(Promise, OnceSender<()>)>,
     painter: Option<Painter>,
     histories: Histories,
-    /// True if nodes may have received damaged or forged data.
+    /// True if nodes might have received corrupted or forged data.
     doubtful: bool,
     last: Duration,
 }
@@ -74,7 +76,8 @@ struct Inner {
 impl Inner {
     fn line(&mut self, at: Duration, lane: &str, text: &str) {
         self.last = at;
-        // The run continues even if the program that reads the trace has stopped.
+        // Write errors are ignored, so that the run continues even if the program reading the trace
+        // has exited.
         let _ = self.trace.event(at, lane, text);
     }
 
@@ -85,7 +88,7 @@ impl Inner {
         }
     }
 
-    /// Records an observation, and writes a line about it to the trace.
+    /// Passes an event to the invariant checkers, and writes `text` to the trace.
     fn told(&mut self, at: Duration, lane: &str, text: &str, fact: Fact) {
         self.line(at, lane, text);
         if let Some(painter) = &mut self.painter {
@@ -116,7 +119,7 @@ impl Inner {
         }
     }
 
-    /// Wakes the faults that wait for this kind of observation, such as an acknowledgement.
+    /// Triggers the faults that are waiting for this kind of event to happen.
     #[expect(clippy::wildcard_enum_match_arm, reason = "few facts are promises")]
     fn promised(&mut self, fact: &Fact) {
         let promise = match fact {
@@ -131,7 +134,7 @@ impl Inner {
             self.promises.drain(..).partition(|(awaited, _)| *awaited == promise);
         self.promises = waiting;
         for (_, waits) in kept {
-            // An error only means that the fault has stopped waiting.
+            // A send error only means that the receiving task has stopped waiting, so ignore it.
             let _ = waits.send(());
         }
     }
@@ -154,7 +157,7 @@ impl Inner {
     }
 }
 
-/// Records what happens in a run. All clones write to the same record.
+/// Records what happens in a run. Clones of a `Record` share the same underlying data.
 #[derive(Clone)]
 pub struct Record(Arc<Mutex<Inner>>);
 
@@ -165,7 +168,7 @@ impl std::fmt::Debug for Record {
 }
 
 impl Record {
-    /// Creates an empty record that writes its lines to `trace`.
+    /// Creates an empty `Record` that writes its output to `trace`.
     pub fn new(trace: Trace) -> Self {
         Self(Arc::new(Mutex::new(Inner {
             trace,
@@ -197,12 +200,13 @@ impl Record {
         })))
     }
 
-    /// Also copies log lines of the nodes to the trace, if the lines have at least this level.
+    /// Enables copying the nodes' log lines to the trace. Only lines at least as severe as `level`
+    /// are copied.
     pub fn note_words(&self, level: tracing::Level) {
         held(&self.0).words = Some(level);
     }
 
-    /// Copies a node's log line to the trace, if the line's level is high enough.
+    /// Copies a node's log line to the trace, if the line is severe enough.
     pub(super) fn word(&self, level: tracing::Level, line: impl FnOnce() -> String) {
         let mut inner = held(&self.0);
         if inner.words.is_some_and(|least| level <= least) {
@@ -210,20 +214,21 @@ impl Record {
         }
     }
 
-    /// Starts to draw the run for the HTML report.
+    /// Enables building the timeline diagram for the HTML report.
     pub fn draw(&self) {
         held(&self.0).painter = Some(Painter::new());
     }
 
-    /// Returns the drawing of the run for the HTML report, if [`Self::draw`] was called.
+    /// Returns the timeline diagram for the HTML report, or `None` if [`Self::draw`] was not
+    /// called.
     ///
-    /// * `replay`: the command that repeats the run.
+    /// * `replay`: the command line that reproduces the run.
     pub fn picture(&self, scenario: &Scenario, report: &Report, replay: &str) -> Option<Picture> {
         let painter = held(&self.0).painter.take()?;
         Some(painter.finish(scenario, report, replay))
     }
 
-    /// Records that the setup is complete, and that the devices begin to send.
+    /// Records that the setup is complete and that the devices start sending.
     pub fn begins(&self) {
         let at = virtual_now();
         let mut inner = held(&self.0);
@@ -238,25 +243,27 @@ impl Record {
         held(&self.0).note(virtual_now(), lane, text);
     }
 
-    /// Records an observation, and writes a line about it to the trace.
+    /// Passes an event to the invariant checkers, and writes `text` to the trace.
     pub fn fact(&self, lane: &str, text: &str, fact: Fact) {
         let at = virtual_now();
         held(&self.0).told(at, lane, text, fact);
     }
 
-    /// Records an observation without a line in the trace.
+    /// Passes an event to the invariant checkers without printing it.
     pub fn tell(&self, fact: Fact) {
         let at = virtual_now();
         held(&self.0).fact(at, fact);
     }
 
-    /// Records an observation whose line is already in the trace.
+    /// Passes an event to the invariant checkers. The caller has already written the event to the
+    /// trace.
     pub fn state(&self, fact: Fact) {
         let at = virtual_now();
         held(&self.0).fact(at, fact);
     }
 
-    /// Returns what a checker still waits for, or `None` if the run can end.
+    /// Returns the reason why the run cannot end yet, or `None` if no invariant checker is waiting
+    /// for anything.
     pub fn waiting(&self, core: &[String]) -> Option<String> {
         held(&self.0).invariants.iter().find_map(|invariant| invariant.waiting(core))
     }
@@ -282,7 +289,8 @@ impl Record {
         inner.unmet.push(text);
     }
 
-    /// Returns a receiver that is notified when a node next performs the action `promise`.
+    /// Returns a receiver that is notified the next time a node does something of the given kind,
+    /// such as acknowledging an uplink or sending a join-accept.
     pub fn next_promise(&self, promise: Promise) -> OnceReceiver<()> {
         let (sender, receiver) = Once::channel();
         held(&self.0).promises.push((promise, sender));
@@ -301,28 +309,30 @@ impl Record {
         held(&self.0).witness.introduce_gateway(address, gateway);
     }
 
-    /// Returns whether a device may restart its uplink counter without a new join.
+    /// Returns whether a device is allowed to reset its uplink frame counter without joining again.
     pub fn may_reset(&self, dev_eui: DevEui) -> bool {
         held(&self.0).witness.may_reset(dev_eui)
     }
 
-    /// Counts an uplink that a device sends as a new frame. A device that has lost its memory can
-    /// send the same uplink again.
+    /// Counts the first transmission of an uplink. Retransmissions are not counted. After a frame
+    /// counter reset, a device might build a new uplink that is identical to an earlier one. An
+    /// identical uplink after a counter reset is not a retransmission, so it is counted.
     pub fn says(&self, reading: &Reading) {
         *held(&self.0).said.entry(reading.clone()).or_default() += 1;
     }
 
-    /// Returns how often a device has sent this uplink as a new frame.
+    /// Returns how many times the device has built an uplink with this frame counter and payload. A
+    /// device can build the same uplink twice, because it reuses frame counters after a reset.
     pub fn said(&self, reading: &Reading) -> u64 {
         held(&self.0).said.get(reading).copied().unwrap_or(0)
     }
 
-    /// Returns the next unused downlink counter value of an ABP device.
+    /// Returns the next unused downlink frame counter of an ABP device.
     pub fn next_down(&self, dev_eui: DevEui) -> u32 {
         held(&self.0).witness.next_down(dev_eui)
     }
 
-    /// Records a datagram that the simulated attacker sends in the name of a gateway.
+    /// Records a datagram that the simulated attacker sends while impersonating a gateway.
     pub fn forged(&self, datagram: &[u8]) {
         let at = virtual_now();
         held(&self.0).witness.forged(at, datagram);
@@ -332,7 +342,7 @@ impl Record {
     ///
     /// * `by`: the IP address of the gateway.
     /// * `tmst`: the gateway's microsecond counter at the end of the frame.
-    /// * `live`: whether the cluster can send an answer through this gateway.
+    /// * `live`: whether the cluster can send a downlink through this gateway.
     pub fn heard(
         &self,
         (lane, told): (&str, &str),
@@ -361,14 +371,15 @@ impl Record {
         held(&self.0).secrets.guard(name, secret);
     }
 
-    /// Checks that data from a node contains no unencrypted secret. `channel` is the destination of
-    /// the data, for example "disk".
+    /// Checks that data from a node contains no unencrypted secret. `channel` names where the node
+    /// wrote the data, for example "disk".
     pub fn look(&self, whose: &str, channel: &str, bytes: &[u8]) {
         let at = virtual_now();
         held(&self.0).look(at, whose, channel, bytes);
     }
 
-    /// Does the same as [`Self::look`], but needs no simulated clock.
+    /// Checks data for unencrypted secrets. Unlike [`Self::look`], this method does not read the
+    /// simulated clock, so it also works when that clock is unavailable.
     pub fn overhear(&self, whose: &str, channel: &str, bytes: &[u8]) {
         let mut inner = held(&self.0);
         let at = inner.last;
@@ -398,7 +409,7 @@ impl Record {
         }
     }
 
-    /// Records the start or the end of an API call, and checks the answer.
+    /// Records that an API call has started or returned, and checks the response if there is one.
     pub fn called(&self, event: HistoryEvent) {
         let at = virtual_now();
         let mut inner = held(&self.0);
@@ -416,7 +427,7 @@ impl Record {
         }
     }
 
-    /// Checks that all answers of the API fit one order of the calls (invariant S9).
+    /// Checks that the recorded history of API calls is linearizable (invariant S9).
     pub fn judge_histories(&self) {
         let at = virtual_now();
         let mut inner = held(&self.0);
@@ -425,14 +436,14 @@ impl Record {
             inner.violate(Violation { invariant: "S9", at, text });
         }
         for text in undecided {
-            // The check has not finished within its limits, so the answers may still be wrong.
+            // The linearizability search hit its limits, so the history is not known to be correct.
             let text = format!("S9: {text}");
             inner.note(at, "world", &format!("unmet: {text}"));
             inner.unmet.push(text);
         }
     }
 
-    /// Counts a device that has joined, unless the device was counted before.
+    /// Counts a device as joined. Each device is counted only once.
     pub fn joined(&self, dev_eui: DevEui) {
         let mut inner = held(&self.0);
         if inner.joined.insert(dev_eui) {
@@ -440,8 +451,8 @@ impl Record {
         }
     }
 
-    /// Records a downlink that the test operator or an MQTT client is about to queue. Each downlink
-    /// has a unique payload.
+    /// Records a downlink that the simulated operator or an MQTT client is about to queue. Each
+    /// downlink has a unique payload.
     pub fn queues(&self, device: DevEui, payload: &Bytes, confirmed: bool) {
         held(&self.0).counts.queued += 1;
         self.tell(Fact::QueueAsked { device, payload: payload.clone(), confirmed });
@@ -466,8 +477,9 @@ impl Record {
         inner.disks_lost.clone()
     }
 
-    /// Calls `look` with the simulator's copies of the nodes' logs. The function `look` must not
-    /// use this record, because the record is locked during the call.
+    /// Calls the closure `look` with the simulator's copies of the nodes' Raft logs. The closure
+    /// must not call any method of this `Record`, because the `Record` is locked while the closure
+    /// runs.
     pub(super) fn ledgers<T>(&self, look: impl FnOnce(&mut Ledgers) -> T) -> T {
         look(&mut held(&self.0).ledgers)
     }
@@ -480,7 +492,7 @@ impl Record {
         inner.invariants.iter().filter_map(|one| words(one.as_ref())).chain([scanner]).collect()
     }
 
-    /// Records that the event log reports the activation of a device.
+    /// Records a device's OTAA activation, which the simulator has found in the event log.
     ///
     /// * `id`: the event's `deduplicationId`, which is computed from the accepted join-request.
     pub fn activated(&self, index: u64, dev_eui: DevEui, dev_addr: DevAddr, id: &str) {
@@ -531,12 +543,12 @@ impl Record {
         log.iter().filter(missing).cloned().collect()
     }
 
-    /// Updates the counts of the run with the function `change`.
+    /// Updates the run's statistics with the closure `change`.
     pub fn count(&self, change: impl FnOnce(&mut Counts)) {
         change(&mut held(&self.0).counts);
     }
 
-    /// Returns the counts of the run so far.
+    /// Returns the run's statistics so far.
     pub fn counts(&self) -> Counts {
         held(&self.0).counts
     }
@@ -565,17 +577,17 @@ impl Record {
         }
     }
 
-    /// Records that a rare situation has happened.
+    /// Records that the run has reached a coverage mark, that is, a rare situation worth testing.
     pub fn hit(&self, mark: Mark) {
         held(&self.0).marks.hit(mark);
     }
 
-    /// Counts the rare situations that a node's metrics show.
+    /// Reads a node's metrics to find out which rare situations have occurred in the run.
     pub fn metrics(&self, boot: &str, metrics: &[Metric]) {
         held(&self.0).marks.metrics(boot, metrics);
     }
 
-    /// Returns how often a rare situation has happened.
+    /// Returns how often this run has reached a given rare situation (`mark`).
     pub fn marked(&self, mark: Mark) -> u64 {
         held(&self.0).marks.counts().get(&mark).copied().unwrap_or(0)
     }

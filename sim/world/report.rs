@@ -1,5 +1,5 @@
-//! The result of a run, which can be printed or stored. The results of many runs can be added up to
-//! one table.
+//! The result of a run, which can be printed or stored. The results of many runs can be summed and
+//! shown in a single table.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,8 @@ pub struct Report {
     pub counts: Counts,
     /// How many faults of each kind have begun.
     pub faults: BTreeMap<String, u64>,
-    /// How often each rare situation has happened in the run.
+    /// Coverage counters: how often the run has hit each of the edge cases that the simulator
+    /// tracks.
     pub marks: BTreeMap<String, u64>,
     /// Number of datagrams and stream segments that the simulated network has delivered.
     pub deliveries: u64,
@@ -30,7 +31,7 @@ pub struct Report {
     pub simulated_s: f64,
     /// Number of lines in the trace.
     pub events: u64,
-    /// Hash of the whole trace.
+    /// Hash of all events that the simulator traced during the run.
     pub digest: String,
 }
 

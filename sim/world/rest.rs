@@ -1,7 +1,8 @@
 //! Checks the cluster at the end of a run.
 //!
-//! When no new faults begin, the nodes must recover (invariants V1, V2 and V7). The simulator then
-//! compares the nodes' event log and disks with its own observations (invariants S6, S7 and S9).
+//! After the simulator has stopped injecting faults, the nodes must recover (invariants V1, V2 and
+//! V7). The simulator then checks that the event log and the nodes' disks match what it observed
+//! during the run (invariants S6, S7 and S9).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,17 +22,17 @@ use crate::oracle::{Event, Fact};
 use crate::runtime::{held, sleep_virtual};
 use crate::sometimes;
 
-/// Share of the gateways and clients that must recover at the end of the run. At least one gateway
-/// and one client must recover.
+/// The probability that a gateway or client is picked to have its faults healed at the end of a
+/// run. The simulator always picks at least one gateway and one client.
 const IN_CORE: f64 = 0.75;
-/// Pause between two checks while the simulator waits for a condition.
+/// Polling interval while the simulator waits for a condition.
 const LOOKS: Duration = Duration::from_millis(100);
 
 impl World {
-    /// Ends the safety phase, and waits until the nodes have recovered. The simulator selects at
-    /// random which hosts must recover, and ends the faults on these hosts. On all other hosts,
-    /// active faults continue until the end of the run. Returns the names of the hosts that must
-    /// recover.
+    /// Stops injecting faults, and waits until the nodes have recovered. The simulator picks a
+    /// random subset of the hosts and clears their faults. Only the chosen hosts (the *core*) are
+    /// expected to work normally again. Faults on the remaining hosts stay active until the end of
+    /// the run. Returns the names of the chosen hosts.
     pub(super) async fn come_to_rest(&self) -> Vec<String> {
         let core = self.draw_core();
         self.record.fact("world", &format!("calm; the core: {}", core.join(" ")), Fact::Calm);
@@ -72,8 +73,9 @@ impl World {
         core
     }
 
-    /// Reports an unmet expectation, unless a damaged disk explains it. A node is allowed to stop
-    /// when its disk contains damaged data.
+    /// Reports that a check at the end of the run has failed. The check is allowed to fail if a
+    /// corrupted disk has stopped one of the given nodes. The simulator then only writes a note to
+    /// the trace.
     fn unmet(&self, core: &[String], text: String) {
         if self.machines_of(core).iter().any(Machine::is_damaged) {
             self.record.note("world", &format!("excused by a doubtful disk: {text}"));
@@ -82,9 +84,9 @@ impl World {
         }
     }
 
-    /// Selects at random the hosts that must recover: a majority of the nodes, some gateways and
-    /// some clients. The function avoids nodes that are leaving or joining the cluster, and nodes
-    /// with damaged disks.
+    /// Randomly picks the hosts whose faults the simulator will heal: a majority of the nodes, some
+    /// gateways and some clients. Where possible, the function leaves out nodes that are leaving or
+    /// joining the cluster, and nodes with corrupted disks.
     fn draw_core(&self) -> Vec<String> {
         let mut dice = self.seed.stream("core");
         let mut nodes = self.machines.clone();
@@ -96,8 +98,9 @@ impl World {
             let last = moving.or_else(|| nodes.iter().position(doubtful));
             nodes.remove(last.unwrap_or(drawn));
         }
-        // Cleaned members can have lost their votes. They return only with a majority of the
-        // voters.
+        // A member can be demoted to a non-voter if the leader cannot reach it for too long
+        // (`cluster.autoclean`). The hosts chosen for healing must be able to form a quorum, so add
+        // voters until a majority of the voters is chosen.
         let mut nodes: Vec<String> = nodes.iter().map(|one| one.name().to_owned()).collect();
         let (inside, outside): (Vec<_>, Vec<_>) =
             self.record.voters().into_iter().partition(|name| nodes.contains(name));
@@ -118,8 +121,9 @@ impl World {
         nodes.into_iter().chain(others.into_iter().flatten()).collect()
     }
 
-    /// Ends each active fault that affects no host outside `core`. A partition ends only between
-    /// the hosts in `core`.
+    /// Heals the faults on the hosts that are expected to recover (`core`). A fault is healed only
+    /// if every host that it affects is in the `core` list. A network partition can be healed
+    /// partially, because the function restores only the links between the listed hosts.
     async fn mend(&self, core: &[String]) {
         self.mend_partitions(core);
         let within = |name: &Option<String>| {
@@ -148,8 +152,8 @@ impl World {
         }
     }
 
-    /// Repairs the links between hosts in `core` that a partition has cut, but no links to other
-    /// hosts.
+    /// Heals network partitions between the given hosts. A blocked link is restored only if the
+    /// hosts at both ends are in the list.
     fn mend_partitions(&self, core: &[String]) {
         let hosts: BTreeSet<NodeId> =
             core.iter().filter_map(|name| self.hosts.get(name)).copied().collect();
@@ -164,12 +168,15 @@ impl World {
         }
     }
 
-    /// Checks that the clients in `core` have received all events, and wait for no answer. Only
-    /// listeners must receive every event, because listeners subscribe before the first event.
+    /// Checks that the given MQTT clients have received all events and have no requests in flight.
+    /// Only clients in the `Listener` role are checked for missing events. These clients have had a
+    /// persistent subscription since before the first event.
     async fn nobody_waits(&self, core: &[String]) -> Result<(), String> {
         if self.record.founded_anew() {
-            // A new cluster has no subscriptions, so the clients may have missed events. Only the
-            // checker of invariant S19 knows what each client must have received.
+            // A new cluster has replaced the original one during this run, so the MQTT clients lost
+            // their subscriptions and might have missed events. Skip the check here, because a
+            // separate checker (invariant S19) works out which events each client should have
+            // received.
             return Ok(());
         }
         let rows = self.operator.events(0).await?;
@@ -187,10 +194,11 @@ impl World {
         self.record.waiting(core).map_or(Ok(()), Err)
     }
 
-    /// Tests the network with a new device. The device must join, get an acknowledgement and get a
-    /// downlink.
+    /// Runs an end-to-end test with a new device. The device must join, receive an acknowledgement
+    /// and receive a downlink.
     ///
-    /// Errors: names the step that has failed.
+    /// Errors: the device failed to join, or did not receive the acknowledgement or the downlink.
+    /// The error message says which step failed.
     async fn probe(&self, tries: u32) -> Result<(), &'static str> {
         let place = self.devices.len() - 1;
         let dev_eui = self.devices[place].1;
@@ -257,8 +265,9 @@ impl World {
         self.record.note("world", &format!("S21: {}", bounded.closing()));
     }
 
-    /// Cuts the power of all nodes once more, and restarts the nodes in `core`. Then compares the
-    /// nodes' event log with everything that happened in the run.
+    /// Runs the final check of a simulation. The check begins with a power cut on all nodes, after
+    /// which only the given nodes are restarted. The check then compares the cluster's event log
+    /// with the simulator's own record of the run.
     pub(super) async fn judge(&self, core: &[String]) {
         self.record.judge_histories();
         self.count_at_rest(core).await;
@@ -291,7 +300,8 @@ impl World {
         }
     }
 
-    /// Records rare disk events, and the number of messages that the network has delivered.
+    /// Collects statistics for the report: which kinds of disk error have occurred, and how many
+    /// messages the network has delivered.
     fn look_at_machines(&self) {
         for machine in &self.machines {
             let tally = machine.disk().tally();

@@ -1,6 +1,6 @@
-//! Implements the network faults `noise` and `partition`. A noise makes network links slower or
-//! less reliable. A partition cuts the links between some nodes, either permanently or with
-//! interruptions.
+//! Implements the network faults `noise` and `partition`. A `noise` fault makes network links
+//! slower or less reliable. A `partition` fault disconnects some nodes from each other, either
+//! continuously or intermittently.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use crate::net::{Net, Noise, NoiseId};
 use crate::partition;
 use crate::runtime::{held, sleep_virtual_until};
 
-/// The name that stands for all nodes in a noise fault.
+/// The keyword for "all nodes", which a `noise` fault accepts as the value of `from` or `to`.
 const NODES: &str = "nodes";
 
 /// The changes that a fault has made to network links. The simulator undoes these changes when the
@@ -23,9 +23,9 @@ const NODES: &str = "nodes";
 #[derive(Debug, Default)]
 pub(super) struct Laid {
     noises: Vec<NoiseId>,
-    /// The links of a partition, which are cut while `open` is false.
+    /// The set of network links blocked by this partition.
     links: BTreeSet<(NodeId, NodeId)>,
-    /// True while all links of the partition work.
+    /// True while the partition is lifted, so that its links carry traffic normally.
     open: bool,
 }
 
@@ -36,7 +36,8 @@ impl Laid {
         self.set_open(net, true);
     }
 
-    /// Repairs the links of a partition if `open` is true, and cuts them otherwise.
+    /// Switches the network partition on or off. `open` is true to let traffic through, and false
+    /// to block it.
     fn set_open(&mut self, net: &Net, open: bool) {
         if std::mem::replace(&mut self.open, open) == open {
             return;
@@ -46,9 +47,9 @@ impl Laid {
         }
     }
 
-    /// Repairs only those links of a partition that connect two of the given hosts. All other links
-    /// of the partition stay cut until the end of the run. Returns whether the function has
-    /// repaired all links of the partition.
+    /// Partially heals a network partition, by restoring each link that has both ends in `hosts`.
+    /// All other links of the partition stay blocked for the rest of the run. Returns true if the
+    /// partition is now completely healed.
     pub(super) fn lift_among(mut self, net: &Net, hosts: &BTreeSet<NodeId>) -> bool {
         self.set_open(net, false);
         let inside = |link: &&(NodeId, NodeId)| hosts.contains(&link.0) && hosts.contains(&link.1);
@@ -59,7 +60,7 @@ impl Laid {
 }
 
 impl World {
-    /// Begins a noise fault, which makes some network links slower or less reliable.
+    /// Injects a `noise` fault, which makes some network links slower or less reliable.
     pub(super) fn lay_noise(&self, fault: &Fault) -> Laid {
         let noise = |from, to| Noise {
             from,
@@ -75,7 +76,7 @@ impl World {
         let mut noises = Vec::new();
         for from in &from {
             for to in &to {
-                // Skip the link from a host to itself, because noise never affects this link.
+                // Skip a host's link to itself, which a `noise` fault never affects.
                 if from.is_none() || from != to {
                     noises.push(self.net.lay(noise(*from, *to)));
                 }
@@ -91,8 +92,8 @@ impl World {
         Laid { noises, ..Laid::default() }
     }
 
-    /// Returns the hosts that a noise fault names in `from` or `to`. In the returned list, `None`
-    /// stands for all hosts.
+    /// Converts the `from` or `to` value of a fault into a list of hosts. In the returned list,
+    /// `None` stands for all hosts.
     fn ends(&self, name: Option<&str>) -> Vec<Option<NodeId>> {
         match name {
             Some(NODES) => self.machines.iter().map(|machine| Some(machine.id())).collect(),
@@ -101,7 +102,7 @@ impl World {
         }
     }
 
-    /// Begins a partition by cutting its links.
+    /// Injects a network partition by disconnecting the affected links.
     pub(super) fn part(&self, fault: &Fault) -> Laid {
         let host = |name: &String| self.hosts.get(name).copied();
         let links = self.links_of(fault);
@@ -112,7 +113,7 @@ impl World {
         laid
     }
 
-    /// Returns the links that a partition cuts, each with the names of its two hosts.
+    /// Returns the links that a network partition disconnects, as pairs of host names.
     fn links_of(&self, fault: &Fault) -> BTreeSet<partition::Link> {
         let nodes = self.node_names();
         let between = partition::cuts(fault, &nodes);
@@ -133,10 +134,12 @@ impl World {
         }
     }
 
-    /// Repeatedly repairs and cuts the links of a partition, after random pauses. Stops at the time
-    /// `end`, or earlier if the fault ends.
+    /// Makes a network partition flap: heals it and re-creates it repeatedly, at random intervals.
+    /// The function runs until the simulated time reaches `end`, or until the fault is no longer
+    /// active.
     ///
-    /// * `phase`: the range of the random pauses.
+    /// * `phase`: the minimum and maximum time for which the network stays partitioned, or stays
+    ///   healed, before it switches again.
     pub(super) async fn flap(
         &self,
         number: usize,

@@ -1,10 +1,11 @@
-//! Implements the faults `leave` and `remove`, which take a node out of the cluster. The test
-//! operator tells a running node to leave, or tells the cluster to remove a dead node. After a
-//! while, the node joins the cluster again as a new member. This module also implements the fault
-//! `majority_lost`, after which only one node still has its data.
+//! Implements the faults `leave` and `remove`, which take a node out of the cluster. The simulated
+//! operator either tells a running node to leave, or tells the cluster to remove a dead node. After
+//! a while, the removed node rejoins the cluster as a new member. This module also implements the
+//! fault `majority_lost`, after which only one node still has its data.
 //!
-//! A node leaves the cluster only if the other running members are still a majority of all nodes.
-//! Without a majority, a removed node could not return to the cluster.
+//! The simulator removes a node only if enough running members remain: more than half of the
+//! scenario's node count. The removed node can rejoin only if the remaining members have a quorum
+//! to commit its admission.
 
 use std::time::Duration;
 
@@ -17,18 +18,21 @@ use super::operator::Operator;
 use crate::clocks::virtual_now;
 use crate::runtime::{held, sleep_virtual};
 
-/// How long a fault that removes a node waits until enough other nodes are running.
+/// Before removing a node, the simulator waits up to this long for enough other nodes to be
+/// running.
 const MOMENT_MAX: Duration = Duration::from_secs(10);
-/// Pause between two checks while the simulator waits for a condition.
+/// Polling interval while the simulator waits for a condition.
 const LOOKS: Duration = Duration::from_millis(200);
-/// Pause before the test operator repeats a failed API call.
+/// Delay before the simulated operator retries a failed API call.
 const SAYS_AGAIN: Duration = Duration::from_millis(500);
-/// Time limit for a node to leave the cluster, to become a member again, or to continue alone.
+/// Time limit for a node to leave or rejoin the cluster. The limit also applies to rebuilding the
+/// cluster from a single surviving node.
 const MOVES_MAX: Duration = Duration::from_secs(30);
 
 impl World {
-    /// Returns whether enough nodes are left for the cluster to survive a fault. Waits up to
-    /// [`MOMENT_MAX`] for the cluster to recover from earlier faults.
+    /// Returns whether the cluster has enough healthy nodes to survive `fault`. Some nodes might
+    /// still be recovering from earlier faults, so the function waits up to [`MOMENT_MAX`] for them
+    /// to become healthy.
     pub(super) async fn may_strike(&self, fault: &Fault) -> bool {
         let machine = self.machine(fault);
         #[expect(
@@ -48,7 +52,10 @@ impl World {
                 }
                 self.note_unless(fits(), fault)
             }
-            // If all nodes are full members, the cluster can always survive the loss of one disk.
+            // A node that is leaving or has left the cluster cannot help to form a quorum. If a
+            // node is leaving or absent, wipe a disk only if the remaining healthy members still
+            // form a majority. While all nodes are full members, the cluster can survive the loss
+            // of one disk, so the simulator never skips the disk wipe.
             FaultKind::WipeDisk if self.machines.iter().any(|one| !one.is_settled()) => {
                 self.note_unless(self.is_majority_without(machine, |_| true), fault)
             }
@@ -64,10 +71,10 @@ impl World {
         fits
     }
 
-    /// Returns whether the nodes other than `machine` are a majority of all nodes. Nodes that are
-    /// leaving the cluster or have damaged disks do not count towards the majority.
+    /// Returns whether the healthy nodes other than `machine` form a majority of all nodes. A node
+    /// is not considered healthy if it is leaving the cluster or has a corrupted disk.
     ///
-    /// * `fit`: returns whether a node counts for the majority.
+    /// * `fit`: an additional condition that a node must meet in order to be counted.
     fn is_majority_without(&self, machine: &Machine, fit: impl Fn(&Machine) -> bool) -> bool {
         let sound = |one: &&Machine| {
             one.is_settled() && fit(one) && !one.is_doubtful() && !one.is_damaged()
@@ -88,7 +95,8 @@ impl World {
         self.wait_until_out(machine, fault).await;
     }
 
-    /// Cuts the power of a node, and tells the other nodes to remove it from the cluster.
+    /// Cuts the power of `machine`. The simulated operator then asks the remaining nodes to remove
+    /// the dead node from the cluster.
     pub(super) async fn have_removed(&self, machine: &Machine, fault: &Fault) {
         machine.dismiss(true);
         machine.power_cut();
@@ -98,16 +106,17 @@ impl World {
         self.insist(&operator, &Operation::RemoveMember { member }, machine, fault).await;
     }
 
-    /// Returns all nodes except this one.
+    /// Returns all nodes except `machine`.
     pub(super) fn others<'w>(&'w self, machine: &'w Machine) -> impl Iterator<Item = &'w Machine> {
         self.machines.iter().filter(move |one| one.id() != machine.id())
     }
 
-    /// Cuts the power of all other nodes and deletes their data. The test operator then tells this
-    /// node to continue alone.
+    /// Cuts the power of every node except `machine`, and wipes their disks. The simulated operator
+    /// then tells the surviving node to recover as a new one-node cluster.
     pub(super) async fn lose_majority(&self, machine: &Machine, fault: &Fault) {
         self.others(machine).for_each(Machine::wipe);
-        // The recovery ends the node's process, and the supervisor starts the node again.
+        // The node deliberately exits during the recovery, and the supervisor restarts it. Do not
+        // report this exit as a violation.
         machine.excuse();
         let (operator, end) = (self.operator.of(machine), virtual_now() + MOVES_MAX);
         while self.is_in_force(fault) && virtual_now() < end {
@@ -120,8 +129,8 @@ impl World {
         }
     }
 
-    /// Repeats an API call that removes a node, until the call succeeds or the fault ends. A
-    /// repeated call does no harm, because a member can leave only once.
+    /// Retries an API call that removes a node from the cluster, until the call succeeds or the
+    /// fault ends. Retrying is safe, because a member can be removed only once.
     async fn insist(&self, to: &Operator, what: &Operation, machine: &Machine, fault: &Fault) {
         while self.is_in_force(fault) && machine.is_going() {
             let answer = to.try_call(what.clone()).await;
@@ -146,8 +155,8 @@ impl World {
         }
     }
 
-    /// Restarts a node, and waits until it is a member of the cluster again. If the node has formed
-    /// a separate cluster, the test operator tells it to join the main cluster.
+    /// Restarts a node, and waits until it is a member of the cluster again. If the node has
+    /// founded its own one-node cluster, the simulated operator tells it to join the main cluster.
     pub(super) async fn bring_back(&self, machine: &Machine) {
         machine.come_back();
         let end = virtual_now() + MOVES_MAX;
@@ -165,7 +174,8 @@ impl World {
     }
 }
 
-/// Watches a node until the run ends, and records when a removed node is a full member again.
+/// Polls one node throughout the run. This task detects when the node has rejoined the cluster
+/// after a removal.
 pub(super) async fn watch(machine: Machine, operator: Operator) {
     loop {
         sleep_virtual(LOOKS).await;

@@ -1,7 +1,7 @@
 //! Observes which entries of the replicated log a node stores and applies.
 //!
 //! The simulator observes the node's state machine (through the trait [`Overseer`]) and the node's
-//! storage. The observation does not influence the node.
+//! storage. The simulator's observers do not change the node's behaviour.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -18,11 +18,11 @@ use super::record::Record;
 use crate::oracle::{Acceptance, Fact, FrameStep, Listed, MemberStep, RaftStep, UplinkId};
 use crate::outside::Overseer;
 
-/// Number of log entries between two hashes of a node's state. A hash after each entry would be
-/// slow, because it must read the whole state.
+/// Interval, in log entries, at which the simulator hashes a node's replicated state. Hashing reads
+/// the whole state, so doing it after every log entry would be too slow.
 const STATE_EVERY: u64 = 64;
 
-/// Observes which log entries one node applies, also after restarts of the node.
+/// Watches a node as it applies log entries. The same observer is used across restarts of the node.
 #[derive(Clone, Debug)]
 pub(super) struct Scribe {
     node: String,
@@ -50,7 +50,8 @@ impl Scribe {
         self.record.tell(Fact::Members(MemberStep::Listed { index, members: members.collect() }));
     }
 
-    /// Reports that a log entry has accepted an uplink, if it has.
+    /// Notifies the invariant checkers if the state machine accepted an uplink when it applied
+    /// `command`.
     fn tell_accepted(&self, command: &Command, reply: &Reply, state: &State) {
         let (
             Command::AcceptUplink(uplink),
@@ -75,7 +76,8 @@ impl Scribe {
         self.record.tell(Fact::Frame { node, step });
     }
 
-    /// Reports the downlink counter values that a log entry reserves for a node, if any.
+    /// Notifies the invariant checkers of any downlink frame counters that were reserved when
+    /// `command` was applied.
     fn tell_grants(&self, index: u64, command: &Command, reply: &Reply, state: &State) {
         let (dev_eui, epoch, given) = match (command, reply) {
             (
@@ -91,9 +93,11 @@ impl Scribe {
         self.tell_grant(index, (dev_eui, device), epoch, given);
     }
 
-    /// Reports the range of downlink counter values that a log entry has reserved for a node. If
-    /// another node has reserved a newer range of counter values, the function reports this range
-    /// too.
+    /// Tells the invariant checkers that a node has been granted a range of downlink frame
+    /// counters. `given` is the range of frame counters that the cluster has reserved for the node.
+    /// The same log entry can also make another node responsible for the device's downlinks. The
+    /// new node then gets its own range of frame counters. If a log entry reserves two ranges of
+    /// frame counters, the function reports both.
     fn tell_grant(
         &self,
         index: u64,
@@ -159,7 +163,8 @@ fn id_of(uplink: &AcceptUplink) -> UplinkId {
     UplinkId { device: uplink.dev_eui, f_cnt: uplink.f_cnt, payload: uplink.data.clone() }
 }
 
-/// Reports that a node stores or deletes an uplink that waits for the log.
+/// Notifies the invariant checkers when a node buffers an uncommitted uplink on its disk, or
+/// deletes a buffered uplink.
 fn written_frame(node: &str, record: &Record, op: &Op) {
     let (text, step) = if let Op::PutCursor { key, value } = op
         && let Some((keeper, uplink)) = ::node::kept_frame(key, value)
@@ -180,8 +185,8 @@ fn written_frame(node: &str, record: &Record, op: &Op) {
     record.fact(node, &text, Fact::Frame { node: node.to_owned(), step });
 }
 
-/// Reports a disk write of a node, if the write changes the node's log, vote, snapshot or waiting
-/// uplinks.
+/// Notifies the invariant checkers of a node's disk write. Only writes of the Raft log, the Raft
+/// vote, snapshots and buffered uplinks are reported.
 pub(super) fn written(node: &str, record: &Record, op: &Op) {
     written_frame(node, record, op);
     match step_of(op) {
@@ -191,7 +196,7 @@ pub(super) fn written(node: &str, record: &Record, op: &Op) {
     }
 }
 
-/// Reports that a node's disk has refused to store the node's vote in a leader election.
+/// Reports that a node could not persist its Raft vote, because the disk rejected the write.
 pub(super) fn refused(node: &str, record: &Record, op: &Op) {
     if let Op::PutMeta { key: Meta::Vote, .. } = op {
         record.tell(Fact::Raft { node: node.to_owned(), step: RaftStep::Unvoted });

@@ -1,5 +1,5 @@
-//! Creates the settings with which a simulated node starts. Between two starts of a node, only the
-//! addresses of the nodes can change.
+//! Builds the settings that a simulated node boots with. Apart from network addresses, a node gets
+//! the same settings at every boot.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -30,10 +30,10 @@ use crate::oracle::{Fact, RaftStep};
 
 /// The TCP port on which a node accepts connections from other nodes.
 pub(super) const PORT_PEERS: u16 = 6_369;
-/// Number of log entries that a node keeps although its snapshot already covers them.
+/// Number of Raft log entries that a node retains even though its snapshot already covers them.
 const KEEP_ENTRIES: u64 = 20;
-/// Size of one snapshot piece in bytes. Snapshot pieces are small, so that a fault can interrupt
-/// the transfer of even a small snapshot.
+/// Size of a snapshot chunk in bytes. The chunks are small, so that a fault can interrupt the
+/// transfer of even a small snapshot.
 const PIECE_BYTES: usize = 2 << 10;
 
 /// Returns the settings for the node on this machine.
@@ -70,7 +70,9 @@ pub(super) fn of(machine: &Inner) -> Settings {
     }
 }
 
-/// Returns how a node finds its cluster. With discovery, starts the task that answers on `board`.
+/// Returns the method by which a node finds its cluster. If the scenario uses discovery, this
+/// function also spawns a task that simulates address lookups. The task writes its results to
+/// `board`, which holds the node's discovery state.
 fn beginning(machine: &Inner, board: &Board) -> Beginning {
     let address = |address: &IpAddr| {
         format!("{address}:{PORT_PEERS}").parse().expect("an address and a port")

@@ -1,6 +1,6 @@
-//! Simulates an attacker who does not know the cluster's secret cookie. The attacker connects to
-//! the ports that nodes use for connections with each other. The attacker sends random bytes, an
-//! incomplete handshake, far too much data, or recorded messages of nodes.
+//! Simulates an attacker who does not know the cluster cookie. The attacker connects to the nodes'
+//! peer ports. The attacker sends random bytes, an incomplete handshake, an oversized message, or a
+//! replay of captured peer traffic.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -17,22 +17,24 @@ use crate::net::{Sent, TcpStream};
 use crate::oracle::Fact;
 use crate::runtime::{MadsimRuntime, held, sleep_virtual};
 
-/// Pause between two connections of the attacker.
+/// Delay between the attacker's connection attempts.
 const EVERY: std::ops::Range<Duration> = Duration::from_secs(2)..Duration::from_secs(9);
-/// How long the attacker waits for an answer. A node's time limit for a handshake is shorter.
+/// How long the attacker waits for a response. The attacker waits longer than a node's handshake
+/// timeout.
 const PATIENCE: Duration = Duration::from_secs(4);
-/// Maximum number of recorded messages that the attacker remembers.
+/// Maximum number of captured messages that the attacker stores.
 const OVERHEARD_MAX: usize = 64;
 /// Length in bytes of the first message of a handshake, including its length field.
 const FIRST_LEN: usize = 50;
 /// Length of the attacker's oversized handshake message in bytes.
 const LONG: usize = 70_000;
-/// Text for the trace when the attacker repeats a recorded message.
+/// The label that appears in the trace when the attacker replays a captured message.
 const REPEATED: &str = "the words of another";
 /// Maximum number of bytes that the attacker reads at once.
 const READ_MAX: usize = 4_096;
 
-/// An attacker who does not know the cluster's secret cookie. Clones refer to the same attacker.
+/// An attacker who does not know the cluster cookie. Cloning this struct creates another handle to
+/// the same buffer of captured messages.
 #[derive(Clone)]
 pub(super) struct Stranger {
     overheard: Arc<Mutex<VecDeque<Bytes>>>,
@@ -43,16 +45,16 @@ impl Stranger {
         Self { overheard: Arc::default() }
     }
 
-    /// Records the data that nodes send to each other. Call this function for all data that hosts
+    /// Captures the data that nodes send to each other. Call this function for all data that hosts
     /// send over TCP.
     pub(super) fn overhear(&self, sent: &Sent<'_>) {
         if sent.to.port() != PORT_PEERS && sent.from.port() != PORT_PEERS {
             return;
         }
         let mut overheard = held(&self.overheard);
-        // The list of recorded messages is full, so the attacker forgets one message. The attacker
-        // prefers to keep the first messages of handshakes, because a node accepts no other message
-        // on a new connection.
+        // The buffer of captured messages is full, so evict one. If possible, evict a message that
+        // is not the start of a handshake. The attacker replays messages on new connections, where
+        // a node expects a handshake first.
         if overheard.len() >= OVERHEARD_MAX {
             let later = overheard.iter().position(|bytes| bytes.len() > FIRST_LEN);
             overheard.remove(later.unwrap_or(0));
@@ -62,7 +64,7 @@ impl Stranger {
 
     /// Repeatedly connects to a random node and sends data, until the run ends.
     ///
-    /// * `doors`: the name and the address of each node.
+    /// * `doors`: the name and socket address of each node to attack.
     pub(super) async fn knock(self, seed: Seed, doors: Vec<(String, SocketAddr)>, record: Record) {
         let mut dice = seed.stream("stranger");
         loop {
@@ -76,8 +78,9 @@ impl Stranger {
         }
     }
 
-    /// Returns the data that the attacker sends next, with a description for the trace. Every call
-    /// uses the same number of random values.
+    /// Returns the data that the attacker sends next, with a description for the trace. Every kind
+    /// of attack consumes the same number of random values. The random number generator therefore
+    /// ends up in the same state whichever attack is chosen.
     fn words(&self, dice: &mut Dice) -> (&'static str, Bytes) {
         let (kind, place, length) = (dice.below(5), dice.draw(), dice.index(FIRST_LEN));
         let mut noise = vec![0; 96];
@@ -85,7 +88,7 @@ impl Stranger {
         let overheard = held(&self.overheard);
         let count = overheard.len().max(1) as u64;
         let heard = overheard.get(usize::try_from(place % count).unwrap_or(0)).cloned();
-        // A correct handshake message begins with a length field of two bytes.
+        // A valid handshake message begins with a two-byte length field.
         noise[..2].copy_from_slice(&[0, 48]);
         match (kind, heard) {
             (0, _) => ("a made-up handshake", noise[..FIRST_LEN].to_vec().into()),
@@ -109,14 +112,14 @@ impl Stranger {
     }
 }
 
-/// Connects to a node, sends some bytes and waits for an answer. Returns the length of the answer
-/// in bytes.
+/// Connects to a node, sends some bytes and waits for a response. Returns the length of the
+/// response in bytes.
 async fn say(address: SocketAddr, words: &[u8]) -> usize {
     let spoken = async {
         let Ok(stream) = TcpStream::connect(address).await else { return 0 };
         let (mut reader, mut writer) = stream.split();
-        // Write errors are ignored, because the node may have answered before it closed the
-        // connection.
+        // Keep reading even if the write fails, because the node might have responded before
+        // closing the connection.
         let _ = writer.write_all(words).await;
         let mut answered = 0;
         let listen = async {

@@ -1,4 +1,4 @@
-//! Begins and ends the simulated faults. When a fault ends, the simulator undoes the changes that
+//! Injects and heals the simulated faults. When a fault ends, the simulator undoes the changes that
 //! the fault has made.
 
 use std::sync::Arc;
@@ -18,19 +18,22 @@ use crate::oracle::Fact;
 use crate::partition;
 use crate::runtime::{MadsimRuntime, held, sleep_virtual, sleep_virtual_until};
 
-/// Maximum time that a fault waits for an action of a node before the fault begins.
+/// Some faults wait for a trigger event, such as a node acknowledging an uplink. If the trigger
+/// event does not occur within this time, the simulator injects the fault anyway.
 const PROMISE_MAX: Duration = Duration::from_secs(30);
 /// Default number of bits that the fault `bit_rot` flips.
 const ROT_BITS: u32 = 1;
-/// Default minimum age of the data in which the fault `bit_rot` flips bits.
+/// By default, the fault `bit_rot` corrupts only data that is at least this old.
 const ROT_OLDER: Duration = Duration::from_secs(10);
-/// Default delay of a gateway's late frame copies and late TX_ACKs.
+/// Default range for the time that a faulty gateway holds back a duplicate frame or a TX_ACK. By
+/// default, a `join_storm` lasts as long as the lower bound of this range.
 const DELAY: std::ops::Range<Duration> = Duration::from_millis(200)..Duration::from_secs(30);
 
 impl World {
-    /// Runs one fault from its beginning to its end.
+    /// Injects one fault at its scheduled time, and heals it when its duration has elapsed.
     ///
-    /// * `begin`: the start of the workload, to which the fault's time `at` is added.
+    /// * `begin`: the time at which the workload started. The scenario specifies when each fault
+    ///   begins (`at`) as an offset from the start of the workload.
     pub(super) async fn endure(self: Arc<Self>, number: usize, fault: Fault, begin: Duration) {
         sleep_virtual_until(begin + fault.at.0.start).await;
         if let Some(promise) = fault.after {
@@ -55,17 +58,17 @@ impl World {
             None if fault.lasts.is_some() => sleep_virtual(lasts).await,
             None => {}
         }
-        // At the end of the safety phase, the simulator itself ends the fault or leaves it active.
-        // The simulator then removes the fault from `active`, so that this task does not end the
-        // fault again.
+        // Heal the fault only if it is still in the `active` map. When the workload ends, the
+        // simulator calls `World::mend`, which empties the `active` map. `World::mend` heals only
+        // some hosts, to test that they recover while the other hosts are still faulty.
         if held(&self.active).remove(&number).is_some() {
             let laid = held(&self.laid).remove(&number).unwrap_or_default();
             self.end(&fault, laid).await;
         }
     }
 
-    /// Returns the index of the node that leads the cluster, or `None` if there is no leader. A
-    /// single node always counts as the leader.
+    /// Returns the index of the Raft leader, or `None` if there is no leader. In a single-node
+    /// scenario, the only node is always treated as the leader.
     pub(super) fn leader(&self) -> Option<usize> {
         match self.machines.as_slice() {
             [_] => Some(0),
@@ -73,8 +76,8 @@ impl World {
         }
     }
 
-    /// Selects a node for a fault that names a role (`leader` or `follower`) instead of a node. If
-    /// no node has this role, the simulator selects any node at random.
+    /// Picks a concrete node for a fault whose target is a role (`leader` or `follower`). If no
+    /// node currently has the requested role, the simulator picks a node at random.
     fn cast(&self, mut fault: Fault) -> Fault {
         let leads = match fault.node.as_deref() {
             Some("leader") => true,
@@ -106,7 +109,7 @@ impl World {
         self.record.fact("world", &text, Fact::Fault { kind, target, begins });
     }
 
-    /// Returns the machine on which the fault happens.
+    /// Returns the machine that a fault targets.
     pub(super) fn machine(&self, fault: &Fault) -> &Machine {
         let named = |machine: &&Machine| Some(machine.name()) == fault.node.as_deref();
         self.machines.iter().find(named).unwrap_or(&self.machines[0])
@@ -229,15 +232,16 @@ impl World {
         let cut = machine.disk().cut_at_write(*write.0.start());
         match MadsimRuntime::timeout(PROMISE_MAX, cut).await {
             Ok(Ok(())) => machine.lost_power(),
-            // The fault has ended before the disk write at which the power cut was planned.
+            // The scheduled power cut was cancelled before it could happen.
             Ok(Err(_)) => {}
             Err(_) => machine.disk().disarm(),
         }
     }
 
-    /// Starts a node with an empty disk. A single node then forms a new cluster, in which the test
-    /// operator registers everything again. In a larger cluster, the other nodes still have all
-    /// data.
+    /// Starts a node whose disk has been wiped. If the wiped node is the only node, it founds a
+    /// new, empty cluster. The simulated operator then registers all devices, gateways and accounts
+    /// again. In a multi-node cluster, wiping one disk loses no registrations, because the other
+    /// nodes still have all data.
     async fn found_anew(&self, machine: &Machine) {
         machine.start();
         if self.machines.len() > 1 {
@@ -262,9 +266,9 @@ impl World {
         places(fault.gateway.as_deref(), "gw", self.gateways.len()).into_iter().for_each(strike);
     }
 
-    /// Begins or ends a fault that makes gateways defective, for example by losing their TX_ACKs.
-    /// After the fault, the gateways keep only the defects that the scenario sets for the whole
-    /// run.
+    /// Turns a simulated gateway fault on or off. For example, a fault can make gateways lose their
+    /// TX_ACKs. When the fault ends, the gateways go back to the error rates and delays in the
+    /// scenario's `[gateways]` section.
     fn trouble(&self, fault: &Fault, begins: bool) {
         let share = fault.share.map_or(1.0, |share| share.0);
         let delay = fault.delay.as_ref().map_or(DELAY, |delay| delay.0.clone());
@@ -299,8 +303,8 @@ impl World {
     }
 }
 
-/// Returns the indexes of the hosts or devices that a fault affects. The name `gw3` gives the index
-/// 2, and the name `all` gives all indexes.
+/// Returns the indexes of the hosts or devices that a fault affects. For example, the target `gw3`
+/// yields the index 2, and the target `all` yields every index.
 fn places(target: Option<&str>, prefix: &str, count: usize) -> Vec<usize> {
     let Some(name) = target else { return Vec::new() };
     if name == "all" {

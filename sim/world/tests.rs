@@ -16,8 +16,8 @@ const CALM: &str = r#"
     accepted = 5
 "#;
 
-/// Memory limit of a run in MiB. The memory limit is high, because all tests run in one process and
-/// share it.
+/// Memory limit of a run in MiB. The limit is high because all tests run in one process, so their
+/// memory usage adds up.
 pub(super) const MEMORY_MIB: u32 = 8_192;
 
 /// Runs a scenario on a separate thread, so that it shares no state with other tests.

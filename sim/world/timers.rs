@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clock::Instant;
 
-/// A queue of timers, in which each owner `K` has at most one timer. Of two simultaneous timers,
-/// the one with the smaller `K` fires first.
+/// A queue of timers. Each timer has a key that identifies its owner. If two timers expire at the
+/// same time, the timer with the smaller key fires first.
 #[derive(Debug)]
 pub(super) struct Timers<K> {
     queue: BTreeSet<(Instant, K)>,
@@ -17,7 +17,8 @@ impl<K: Ord + Copy> Timers<K> {
         Self { queue: BTreeSet::new(), armed: BTreeMap::new() }
     }
 
-    /// Sets the only timer of the owner `who`, or removes it if `at` is `None`.
+    /// Schedules the timer with the given key. If the timer is already scheduled, the new time
+    /// replaces the old one. If `at` is `None`, the timer is cancelled.
     pub(super) fn arm(&mut self, who: K, at: Option<Instant>) {
         let before = self.armed.get(&who).copied();
         if before == at {
@@ -33,7 +34,7 @@ impl<K: Ord + Copy> Timers<K> {
         }
     }
 
-    /// Returns the time and the owner of the next timer.
+    /// Returns the expiry time and the key of the next timer to fire.
     pub(super) fn first(&self) -> Option<(Instant, K)> {
         self.queue.first().copied()
     }

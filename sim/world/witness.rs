@@ -1,21 +1,24 @@
-//! Finds out which uplink each downlink answers.
+//! Matches each downlink to the uplink that it responds to.
 //!
-//! The simulator knows the keys of all devices, so it can decrypt all downlinks. The simulator does
-//! not rely on what nodes or devices report.
+//! The simulator knows the keys of all devices, so it can decrypt all downlinks. The simulator
+//! matches a downlink to its uplink by timing, and does not trust what nodes or devices report.
 //!
-//! A gateway sends a downlink in a receive window, a whole number of seconds after the uplink. The
-//! downlink's `tmst` is the value that the gateway's microsecond counter has when the window opens.
-//! The simulator goes back from `tmst` in steps of one second until it finds the uplink.
+//! A gateway sends a downlink in a receive window, a whole number of seconds after the uplink. A
+//! downlink's `tmst` is the value of the gateway's microsecond counter at the moment when the
+//! receive window opens. To find the uplink, the simulator tries each possible receive delay, from
+//! 1 to 16 s. For each possible receive delay, the simulator checks whether an uplink arrived
+//! exactly that long before the downlink's `tmst`.
 //!
-//! In two cases, a downlink can match several received frames:
+//! In two cases, a downlink's `tmst` can be consistent with more than one uplink:
 //!
-//! * Two gateways have the same EUI, and the node answers through the one that has not received the
-//!   uplink.
-//! * The counter of a gateway has jumped, and the node's answer still refers to the old counter
-//!   values.
+//! * Two gateways share an EUI, and the node sends the downlink through the gateway that did not
+//!   receive the uplink.
+//! * A gateway's timestamp counter has jumped, and the downlink's `tmst` is still based on the old
+//!   counter.
 //!
-//! If several frames match, the simulator prefers the latest frame that the answering gateway
-//! itself has received.
+//! If several uplinks match, the simulator prefers an uplink that arrived at the same gateway that
+//! sends the downlink. When several uplinks match a downlink equally well, the simulator tries the
+//! most recent uplink first.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -32,22 +35,23 @@ use lorawan::{
 
 use crate::oracle::{Ciphertext, Fact, Field, Reading, Transmission};
 
-/// Longest time between an uplink and a receive window, in seconds. RX1 opens at most 15 s after
-/// the uplink, and RX2 opens 1 s later.
+/// Longest possible delay from the end of an uplink to the opening of RX2, in seconds. RX1 opens at
+/// most 15 s after the uplink, and RX2 opens 1 s later.
 const WINDOW_MAX_S: u32 = 16;
-/// How long the simulator remembers that a gateway has received a frame. A frame can wait two
-/// minutes in the gateway and one more minute in a paused node. The gateway's counter returns to
-/// the same value only after 71 minutes.
+/// How long the simulator remembers that a gateway has received a frame. A node might send a
+/// downlink as late as three minutes after the uplink. A gateway can delay the uplink by two
+/// minutes, and a paused node can add another minute. A gateway's microsecond counter wraps around
+/// only every 71 minutes, so it cannot repeat a value within these five minutes.
 const KEPT: Duration = Duration::from_secs(5 * 60);
 /// Maximum number of received frames that the simulator remembers. A run with 100 gateways and
 /// 10,000 devices reaches this limit after about a minute.
 const HEARINGS_MAX: usize = 1 << 20;
 
-/// Maximum number of forwarded frames whose content the simulator remembers. The simulator needs
-/// the content when the attacker repeats a forwarded frame.
+/// Maximum number of forwarded frames whose content the simulator remembers. The simulator
+/// remembers frames so that it can recognise them when the attacker replays them.
 const FRAMES_MAX: usize = 1_024;
 
-/// The keys and the session of a device, as the test operator registers them.
+/// A device's keys and session, as the simulated operator registers them.
 #[derive(Clone, Debug)]
 pub struct Root {
     /// The JoinEUI in the device's join-requests.
@@ -67,7 +71,9 @@ pub struct Personal {
     pub keys: SessionKeys,
     /// The frame counter of the device's first uplink.
     pub first_fcnt: u32,
-    /// True if the server must accept an uplink counter that restarts without a join.
+    /// True if the device is allowed to reset its uplink frame counter. If this flag is set, the
+    /// server must keep accepting the device's uplinks after a counter reset. The device does not
+    /// need a new activation.
     pub may_reset: bool,
 }
 
@@ -81,7 +87,7 @@ pub enum Carried {
         /// The DevNonce of the join-request.
         dev_nonce: DevNonce,
     },
-    /// An uplink with data.
+    /// A data uplink.
     Data {
         /// The decrypted uplink.
         reading: Reading,
@@ -90,7 +96,8 @@ pub enum Carried {
     },
 }
 
-/// Describes when a gateway has received a frame, and what the frame contains.
+/// One reception of a frame by a gateway: which gateway received it, when, and what the frame
+/// contained.
 #[derive(Debug)]
 struct Hearing {
     by: IpAddr,
@@ -106,20 +113,20 @@ struct Session {
     highest: Option<u32>,
 }
 
-/// Decrypts downlinks, and finds the uplink that each downlink answers.
+/// Decrypts downlinks, and matches each downlink to the uplink that it responds to.
 #[derive(Debug, Default)]
 pub struct Witness {
     roots: BTreeMap<DevEui, Root>,
     gateways: BTreeMap<IpAddr, GatewayEui>,
-    /// All frames that gateways have received. The key consists of the gateway's EUI, the gateway's
-    /// counter at the end of the frame, and a running number.
+    /// All frames that gateways have received. The map's key consists of the gateway's EUI, the
+    /// frame's reception timestamp (`tmst`) and a sequence number.
     heard: BTreeMap<(GatewayEui, u32, u64), Hearing>,
-    /// The keys of the map `heard`, oldest first.
+    /// A queue of the keys in `self.heard`, oldest first.
     ages: VecDeque<(GatewayEui, u32, u64)>,
     /// Number of frames that gateways have received so far.
     hearings: u64,
-    /// The decrypted content of forwarded frames, with the encrypted frames as keys. The list
-    /// `overheard` contains the encrypted frames, oldest first.
+    /// Maps the encrypted bytes of each forwarded frame to its decrypted content. The next field,
+    /// `overheard`, lists this map's keys from oldest to newest.
     frames: BTreeMap<Bytes, Arc<Carried>>,
     overheard: VecDeque<Bytes>,
     sessions: BTreeMap<DevAddr, Vec<Session>>,
@@ -137,7 +144,8 @@ impl Carried {
     }
 }
 
-/// An observation, and the line that describes it in the trace.
+/// Describes something that happened in the simulation. The string goes into the trace, and the
+/// `Fact` goes to the invariant checkers.
 type Told = (String, Fact);
 
 impl Witness {
@@ -149,7 +157,7 @@ impl Witness {
         self.roots.insert(dev_eui, root);
     }
 
-    /// Returns the session keys that have become known since the last call.
+    /// Returns the session keys that have been registered or derived since the last call.
     pub fn take_new_keys(&mut self) -> Vec<Key> {
         std::mem::take(&mut self.new_keys)
     }
@@ -164,13 +172,13 @@ impl Witness {
         self.gateways.get(&address).copied()
     }
 
-    /// Returns whether a device may restart its uplink counter without a new join.
+    /// Returns whether a device is allowed to reset its uplink frame counter without joining again.
     pub fn may_reset(&self, dev_eui: DevEui) -> bool {
         let personal = self.roots.get(&dev_eui).and_then(|root| root.personal.as_ref());
         personal.is_some_and(|personal| personal.may_reset)
     }
 
-    /// Returns the next unused downlink counter value of an ABP device.
+    /// Returns the next unused downlink frame counter of an ABP device.
     pub fn next_down(&self, dev_eui: DevEui) -> u32 {
         let personal = self.roots.get(&dev_eui).and_then(|root| root.personal.as_ref());
         let sessions = personal.and_then(|personal| self.sessions.get(&personal.dev_addr));
@@ -181,7 +189,8 @@ impl Witness {
     /// Records that a gateway has received a frame.
     ///
     /// * `by`: the IP address of the gateway.
-    /// * `tmst`: the gateway's microsecond counter at the end of the frame.
+    /// * `tmst`: the value of the gateway's microsecond counter when the reception of the frame
+    ///   ended.
     pub fn heard(&mut self, at: Duration, by: IpAddr, tmst: u32, carried: &Arc<Carried>) {
         let old = |hearing: &Hearing| hearing.at + KEPT < at;
         while let Some(key) = self.ages.front()
@@ -201,16 +210,19 @@ impl Witness {
         self.ages.push_back(key);
     }
 
-    /// Returns the frames that gateways with this EUI received at the counter value `tmst`.
+    /// Returns the frames that were received with the given gateway EUI and timestamp. Several
+    /// gateways can share one EUI.
     fn at(&self, gateway: GatewayEui, tmst: u32) -> impl Iterator<Item = &Hearing> {
         let all = (gateway, tmst, 0)..=(gateway, tmst, u64::MAX);
         self.heard.range(all).map(|(_, hearing)| hearing)
     }
 
-    /// Remembers the encrypted bytes of a frame that a gateway forwards to a node.
+    /// Remembers the raw PHYPayload when a gateway forwards a frame to a node.
     pub fn overheard(&mut self, gateway: GatewayEui, tmst: u32, phy_payload: &Bytes) {
         let mut heard = self.at(gateway, tmst);
-        // If two frames ended in the same microsecond, the bytes could belong to either frame.
+        // The function identifies a frame by its gateway and timestamp. If several recorded frames
+        // match the gateway and timestamp, the simulator cannot tell which one was forwarded, so it
+        // stores nothing.
         let (Some(hearing), None) = (heard.next(), heard.next()) else { return };
         let carried = Arc::clone(&hearing.carried);
         drop(heard);
@@ -224,8 +236,8 @@ impl Witness {
         }
     }
 
-    /// Returns the uplink in a frame that a gateway has recently forwarded. Returns `None` if the
-    /// frame is a join-request or is unknown.
+    /// Looks up a frame that a gateway has recently forwarded, and returns the decrypted uplink.
+    /// Returns `None` if the frame is a join-request or is unknown.
     pub fn reading_of(&self, phy_payload: &Bytes) -> Option<&Reading> {
         match self.frames.get(phy_payload)?.as_ref() {
             Carried::Data { reading, .. } => Some(reading),
@@ -233,8 +245,10 @@ impl Witness {
         }
     }
 
-    /// Records the frames in a PUSH_DATA that may be forged or damaged. A node cannot detect a
-    /// forged PUSH_DATA, so it may answer if the frame itself is genuine.
+    /// Parses a forged or corrupted PUSH_DATA, and records its frames as if a gateway had really
+    /// received them. A node cannot tell a forged PUSH_DATA from a real one. If a forged PUSH_DATA
+    /// contains a genuine uplink, the node might respond with a downlink. The simulator must be
+    /// able to trace such a downlink back to its uplink.
     pub fn forged(&mut self, at: Duration, datagram: &[u8]) {
         let Ok(Upward::PushData(head, push)) = parse_upward(datagram) else { return };
         for rxpk in push.rxpks {
@@ -251,7 +265,8 @@ impl Witness {
     ///
     /// * `from`: the name of the node.
     /// * `to`: the IP address of the gateway.
-    /// * Errors: a downlink answers no uplink, or no device's keys match its MIC.
+    /// * Errors: the datagram contains a downlink that matches no uplink, or whose MIC cannot be
+    ///   verified with any device's keys.
     pub fn datagram(
         &mut self,
         from: &str,
@@ -290,9 +305,10 @@ impl Witness {
         }
     }
 
-    /// Returns the uplinks that a downlink can answer, the most likely uplink first.
+    /// Returns the uplinks that a downlink could be responding to, most likely first.
     ///
-    /// * `tmst`: the counter value at which the gateway sends the downlink.
+    /// * `tmst`: the value of the gateway's microsecond counter at which the downlink is to be
+    ///   transmitted.
     fn asked(&self, gateway: GatewayEui, to: IpAddr, tmst: u32) -> Vec<Arc<Carried>> {
         let begin = |seconds: u32| tmst.wrapping_sub(seconds * 1_000_000);
         let at = |tmst: u32| self.heard.range((gateway, tmst, 0)..=(gateway, tmst, u64::MAX));
@@ -405,8 +421,8 @@ fn acknowledged(asked: &[Arc<Carried>], device: DevEui) -> Option<Reading> {
 }
 
 impl Session {
-    /// Returns the downlink's 32-bit frame counter, or `None` if this session's keys do not match
-    /// the MIC.
+    /// Returns the downlink's 32-bit frame counter, or `None` if the MIC does not verify with this
+    /// session's keys.
     fn counter(&self, data: &DataFrame<'_>) -> Option<u32> {
         let context = MicContext { conf_fcnt: 0, tx_dr: 0, tx_ch: 0 };
         let near = fcnt_candidates(self.highest, data.fcnt).ok()?;
@@ -447,7 +463,7 @@ fn each_of(keys: &SessionKeys) -> Vec<Key> {
     }
 }
 
-/// Describes when and how a gateway must send a downlink, according to the node's PULL_RESP.
+/// Extracts a downlink's transmission time and radio parameters from a node's PULL_RESP.
 fn how(gateway: GatewayEui, (node, token): (&str, u16), txpk: &Txpk) -> Transmission {
     let len = u8::try_from(txpk.phy_payload.len()).unwrap_or(u8::MAX);
     Transmission {

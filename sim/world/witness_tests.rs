@@ -37,8 +37,8 @@ fn pull_resp(tmst: u32, phy_payload: Vec<u8>) -> Vec<u8> {
     txpk.encode(Version::V2, 1)
 }
 
-/// Returns a [`Witness`] that knows one joined device, and the datagram with the device's
-/// join-accept.
+/// Simulates the OTAA join of one device. Returns the join-accept datagram and the observer
+/// ([`Witness`]) that recorded the join.
 fn joined() -> (Witness, Vec<u8>) {
     let mut witness = Witness::default();
     witness.introduce_gateway(HERE, GATEWAY);
@@ -122,8 +122,9 @@ fn downlinks_that_answer_nothing_or_that_no_key_verifies_are_told() {
     assert!(foreign.expect_err("another key").contains("no device's keys verify"));
 }
 
-/// Sends an acknowledgement to a gateway, 1 s after the counter value `tmst`. Returns the frame
-/// counter of the acknowledged uplink.
+/// Builds a downlink with the ACK bit set, and passes it to the `Witness`, which pairs downlinks
+/// with uplinks. The downlink is scheduled for 1 s after the gateway timestamp `tmst`. Returns the
+/// frame counter of the acknowledged uplink.
 fn acknowledged(witness: &mut Witness, to: IpAddr, tmst: u32) -> Option<u32> {
     let datagram = pull_resp(tmst.wrapping_add(1_000_000), acknowledgement(&APP_KEY));
     let told = witness.datagram("n1", to, &datagram).unwrap().unwrap().1;
@@ -172,8 +173,9 @@ fn a_personalised_session_is_known_from_the_start_and_its_numbers_are_counted() 
     assert_eq!((witness.next_down(DEVICE), witness.may_reset(DEVICE)), (0, true));
     witness.heard(Duration::ZERO, HERE, 77, &confirmed(1));
     assert_eq!(acknowledged(&mut witness, HERE, 77), Some(1));
-    // The test operator registers the device again, as after a loss of the server's disk. The
-    // simulator must still know the used downlink counter values.
+    // Register the device again, as the simulated operator would after the server has lost its
+    // disk. Registering a device again must not make the simulator forget which downlink frame
+    // counters have been used.
     witness.introduce(DEVICE, Root { join_eui, app_key: APP_KEY, personal: Some(personal) });
     assert_eq!(witness.next_down(DEVICE), 1);
 }

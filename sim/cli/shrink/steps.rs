@@ -1,4 +1,4 @@
-//! The steps that make a failing scenario smaller, in the order in which they are tried.
+//! The simplifications used to shrink a failing scenario, in the order in which they are tried.
 
 use std::time::Duration;
 
@@ -9,22 +9,26 @@ use scenario::{
 
 use crate::world::Report;
 
-/// How long a shortened run continues after its first broken promise.
+/// When the shrinker shortens a run, it keeps this much time after the first invariant violation.
 const AFTERMATH: Duration = Duration::from_secs(1);
 
-/// Returns the size of a scenario as a number, which decreases when the scenario becomes simpler.
-/// The search ends when no step decreases this number.
+/// Returns a rough score for a scenario's size. The score has no unit and is only used to decide
+/// which of two scenarios is smaller. A scenario scores one point for each byte of TOML, each
+/// second of duration, and each device, gateway and client. Shrinking stops when no simplification
+/// reduces the scenario's size any further.
 pub(super) fn size(scenario: &Scenario) -> u64 {
     let text = scenario.to_toml().map_or(0, |text| text.len() as u64);
     let stage = scenario.devices.count + scenario.gateways.total() + scenario.clients.total();
     text + u64::from(stage) + scenario.duration.0.as_secs()
 }
 
-/// Applies the step with number `place` to a copy of the scenario. If the step has no effect on the
-/// scenario, the copy stays unchanged. Returns `None` after the last step.
+/// Returns a copy of the scenario with one simplification applied, such as removing all clients.
+/// The `place` argument is a zero-based index into the list of possible simplifications. The
+/// returned scenario might equal the original, for example if there are no clients left to remove.
+/// Returns `None` if the index is out of range.
 ///
-/// * `report`: the report of a run with this scenario. The report shows when the first promise was
-///   broken, so that the run can end soon afterwards.
+/// * `report`: the result of simulating `scenario`. The report is needed to shorten the scenario so
+///   that it ends just after the first invariant violation.
 pub(super) fn step(scenario: &Scenario, report: &Report, place: usize) -> Option<Scenario> {
     let mut smaller = scenario.clone();
     match place {
@@ -57,14 +61,14 @@ pub(super) fn step(scenario: &Scenario, report: &Report, place: usize) -> Option
     Some(smaller)
 }
 
-/// Returns the scenario's devices with default settings. Only the number of devices with activation
-/// by personalisation (ABP) stays the same.
+/// Returns the default device settings. The only setting copied from the scenario is the number of
+/// devices that use activation by personalisation (ABP).
 fn plain_devices(scenario: &Scenario) -> Devices {
     Devices { abp: scenario.devices.abp, ..Devices::default() }
 }
 
-/// Returns the scenario's nodes with default settings. The number of nodes stays the same, because
-/// the faults can refer to each node.
+/// Returns the default node settings, but with the scenario's node count and region. The number of
+/// nodes must not be reduced, because the scenario's faults might target any of the nodes.
 fn plain_nodes(scenario: &Scenario) -> Nodes {
     let (count, region) = (scenario.nodes.count, scenario.nodes.region.clone());
     Nodes { count, region, ..Nodes::default() }
@@ -79,26 +83,27 @@ fn plain_workload(scenario: &Scenario) -> Workload {
     }
 }
 
-/// Shortens the run so that it ends soon after the first broken promise. If no promise was broken,
-/// halves the length of the run.
+/// Shortens the scenario so that the run ends soon after the first invariant violation. If the
+/// report does not say when the violation happened, this function guesses that it happened halfway
+/// through the run.
 fn ending(scenario: &Scenario, report: &Report) -> Scenario {
     let latest = scenario.fault.iter().map(|fault| fault.at.0.end).max().unwrap_or_default();
     let violated = report.violations.first().and_then(|(_, text)| moment(text));
     let wanted = violated.unwrap_or(scenario.duration.0 / 2).min(scenario.duration.0);
-    // Use whole seconds, so that the scenario file is easy to read. The run must not end before the
-    // last fault has begun.
+    // Use whole seconds, so that the scenario file is easy to read. Never end the run before the
+    // last fault has been injected.
     let secs = wanted.max(latest).as_secs() + AFTERMATH.as_secs();
     let duration = Duration::from_secs(secs).min(scenario.duration.0);
     Scenario { duration: Span(duration), ..scenario.clone() }
 }
 
-/// Returns the virtual time from a text like "S1 violated at 12.345678s: ...".
+/// Parses the simulated time from a message such as "S1 violated at 12.345678s: ...".
 fn moment(text: &str) -> Option<Duration> {
     let seconds = text.split_once(" violated at ")?.1.split_once('s')?.0;
     Duration::try_from_secs_f64(seconds.parse().ok()?).ok()
 }
 
-/// Rounds the start and the length of a fault down to whole milliseconds.
+/// Rounds a fault's start time and duration down to whole milliseconds.
 fn rounded(fault: &mut Fault) {
     let round = |range: &mut SpanRange| {
         let millis = u64::try_from(range.0.start.as_millis()).unwrap_or(u64::MAX);

@@ -1,8 +1,10 @@
-//! Checks what each simulated client sees of the downlink queues.
+//! Checks that each simulated client has a consistent view of the downlink queues.
 //!
-//! A queued downlink first waits, then is pending while the server sends it, and then is gone. For
-//! each client, the checker remembers the latest stage of the downlink that the client has seen. No
-//! later answer may show the client an earlier stage of this downlink.
+//! A queued downlink moves through three stages: `Waiting` (not sent yet), `Pending` (being sent),
+//! and `Gone`. API responses show how far each downlink has progressed, and the checker remembers
+//! this progress separately for each client. A client must never see a downlink go back from
+//! `Pending` to `Waiting`, or reappear after it is `Gone`. For example, after the API shows that a
+//! downlink is being sent, a later response must not show the downlink as unsent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,11 +29,12 @@ impl Stage {
     }
 }
 
-/// What one client knows about one item of a downlink queue.
+/// The state of one queued downlink, as last seen by one client.
 #[derive(Clone, Debug)]
 struct Known {
     stage: Stage,
-    /// Number of the answer that has shown this stage to the client.
+    /// The sequence number of the API response in which the client saw the downlink reach `stage`.
+    /// All requests and responses are numbered in chronological order.
     turn: u64,
     how: How,
 }
@@ -40,13 +43,14 @@ struct Known {
 #[derive(Clone, Debug, Default)]
 struct Written {
     items: BTreeMap<String, Write>,
-    /// For each queue item: the API calls to cancel it, except those that the server has refused.
+    /// Maps each queue item to the API calls that tried to cancel it. Requests that the server
+    /// rejected are not included.
     cancellations: BTreeMap<String, BTreeSet<CallId>>,
     flushes: BTreeMap<CallId, Write>,
 }
 
 impl Written {
-    /// Returns whether a cancellation or a flush may have removed the item.
+    /// Returns whether a cancellation or a queue flush could have removed the item.
     fn may_be_taken(&self, name: &str) -> bool {
         let cancelled = self.cancellations.get(name).is_some_and(|calls| !calls.is_empty());
         let Some(item) = self.items.get(name) else { return true };
@@ -55,12 +59,13 @@ impl Written {
     }
 }
 
-/// What the checker knows about all downlink queues.
+/// The checker's state for all downlink queues.
 #[derive(Clone, Debug)]
 pub(super) struct Queues {
     hands_out: bool,
     keys: BTreeMap<String, Written>,
-    /// For each client and downlink queue: what the client knows about each item.
+    /// Each client's view of each downlink queue, built from the API responses that the client
+    /// received. The key is the client's name and the queue's name.
     known: BTreeMap<(String, String), BTreeMap<String, Known>>,
 }
 
@@ -89,8 +94,8 @@ impl Queues {
         }
     }
 
-    /// * `now`: the virtual time of the answer, and its number in the sequence of all calls and
-    ///   answers.
+    /// * `now`: the time at which the response arrived, and the response's position in the history.
+    ///   All requests and responses are numbered in chronological order.
     pub(super) fn returned(
         &mut self,
         call: &Call,
@@ -118,7 +123,7 @@ impl Queues {
                 Vec::new()
             }
             I::Cancel(name) => {
-                // The server can cancel only an item that still waits.
+                // A successful cancellation implies that the item was still waiting to be sent.
                 let wrong = self.saw(call, name, Stage::Waiting, now);
                 self.learn(call, name, Stage::Gone, now.1, How::Wrote("cancelled it".to_owned()));
                 wrong.into_iter().collect()
@@ -185,8 +190,8 @@ impl Queues {
         wrong
     }
 
-    /// Records that an answer shows an item to a client at this stage. Returns an error text if the
-    /// answer contradicts earlier answers to the same client.
+    /// Records that a client has just seen a downlink at the given `stage`. Returns an error
+    /// message if the response contradicts earlier responses to the same client.
     fn saw(
         &mut self,
         call: &Call,
@@ -215,9 +220,12 @@ impl Queues {
         None
     }
 
-    /// Records that a queue item is missing in an answer. Returns an error text if the client had
-    /// seen the item before and no API call can have removed it. If the server sends items of the
-    /// queue, a missing item is never an error.
+    /// Records that, according to an API response, the named downlink is not in the queue. Returns
+    /// an error message if a downlink that the client saw earlier has disappeared from the queue
+    /// for no valid reason. A client can remove a queued downlink by cancelling it or by flushing
+    /// the queue. The server also takes downlinks off the queue to transmit them, if `hands_out` is
+    /// true. In a run where the server transmits queued downlinks, a missing downlink is never an
+    /// error, because it might have been sent.
     fn missed(&mut self, call: &Call, name: &str, now: (Duration, u64)) -> Option<String> {
         let Known { stage, how, .. } = self.knew(call, name)?.clone();
         if stage == Stage::Gone {
@@ -233,7 +241,7 @@ impl Queues {
         })
     }
 
-    /// Returns what the client knew about the item when it called the API.
+    /// Returns the state of the downlink as the client last saw it before sending this request.
     fn knew(&self, call: &Call, name: &str) -> Option<&Known> {
         let known = self.known.get(&(call.client.clone(), call.key.clone()))?.get(name)?;
         Some(known).filter(|known| known.turn < call.turn)

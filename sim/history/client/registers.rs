@@ -1,8 +1,9 @@
-//! Checks what each simulated client sees of devices, gateways and applications.
+//! Checks that each simulated client has a consistent view of devices, gateways and applications.
 //!
-//! For each client and object, the checker remembers the newest write that the client has seen or
-//! made, called the *floor*. No later answer may show the client a value that was certainly written
-//! before the floor.
+//! For each client and object, the checker remembers the newest value that the client has read or
+//! written. The client must never read an older value afterwards, so this lower bound is called the
+//! *floor*. The checker reports a stale read only if the returned value is provably older than a
+//! value that the client has already seen.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use super::{Call, How, Write};
 use crate::history::{CallId, RegisterInput, RegisterOutput};
 
-/// All writes to one device, gateway or application.
+/// The history of create, update and delete requests for a single device, gateway or application.
 #[derive(Clone, Debug, Default)]
 struct Written {
     values: BTreeMap<String, Write>,
@@ -20,16 +21,19 @@ struct Written {
 #[derive(Clone, Debug)]
 struct Floor {
     at: Duration,
-    /// Number of the answer that has shown this write to the client.
+    /// The sequence number of the API response that confirmed this value to the client. All
+    /// requests and responses are numbered in chronological order. The client either read the value
+    /// or successfully wrote it.
     turn: u64,
     how: How,
 }
 
-/// What the checker knows about all devices, gateways and applications.
+/// Checks that clients get consistent results when they read devices, gateways and applications
+/// through the API.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Registers {
     keys: BTreeMap<String, Written>,
-    /// For each client and object: the newest write that the client knows.
+    /// The newest value that each client has read or written, keyed by client and object.
     floors: BTreeMap<(String, String), Floor>,
 }
 
@@ -49,8 +53,8 @@ impl Registers {
         })
     }
 
-    /// * `now`: the virtual time of the answer, and its number in the sequence of all calls and
-    ///   answers.
+    /// * `now`: the time at which the response arrived, and the response's position in the history.
+    ///   All requests and responses are numbered in chronological order.
     pub(super) fn returned(
         &mut self,
         call: &Call,
@@ -135,8 +139,10 @@ impl Registers {
         None
     }
 
-    /// Records that a device, gateway or application does not exist according to an answer. Returns
-    /// an error text if the client knew the object and no deletion can explain this answer.
+    /// Records that an API response reported a device, gateway or application as not found. Returns
+    /// an error message if the object has vanished: the client saw it earlier, and no delete
+    /// request explains its absence. After a client has read or written an object, only a delete
+    /// request can make that object disappear.
     fn saw_nothing(&mut self, call: &Call, now: (Duration, u64)) -> Option<String> {
         let Floor { at, how, .. } = self.floor(call).cloned()?;
         let Call { client, key, .. } = call;
@@ -151,7 +157,8 @@ impl Registers {
         None
     }
 
-    /// Returns the newest write that the client knew when it called the API.
+    /// Returns the newest version of the object that the client had seen before sending this
+    /// request.
     fn floor(&self, call: &Call) -> Option<&Floor> {
         let floor = self.floors.get(&(call.client.clone(), call.key.clone()))?;
         Some(floor).filter(|floor| floor.turn < call.turn)

@@ -1,4 +1,4 @@
-//! Tests the checker for single clients, with correct answers and with contradictory ones.
+//! Tests the per-client consistency checker with both valid and contradictory API responses.
 
 use super::*;
 use crate::history::{Item, QueueInput, QueueOutput, RegisterInput, RegisterOutput};
@@ -9,8 +9,8 @@ use RegisterOutput::{AlreadyExists, Done, NotDone, NotFound, Value};
 const KEY: &str = "gateway 1";
 const QUEUE: &str = "queue of 1";
 
-/// API calls with their times in milliseconds. The checker gets the beginnings and ends of these
-/// calls sorted by time.
+/// A handwritten sequence of API calls for a test. Call times are in milliseconds. The requests and
+/// responses are passed to the checker in chronological order.
 #[derive(Default)]
 struct Tale(Vec<(u64, bool, HistoryEvent)>);
 
@@ -29,7 +29,8 @@ impl Tale {
         self
     }
 
-    /// Adds an API call about the gateway [`KEY`], with its answer.
+    /// Adds an API call and its response to the history. The call always targets the same test
+    /// gateway ([`KEY`]).
     fn ask(
         self,
         client: &str,
@@ -41,7 +42,8 @@ impl Tale {
         asked.end(times, output.into().map(Answer::Register))
     }
 
-    /// Adds an API call about the downlink queue [`QUEUE`], with its answer.
+    /// Adds an API call and its response to the history. The call reads or changes the downlink
+    /// queue named [`QUEUE`].
     fn queue(
         self,
         client: &str,
@@ -55,8 +57,8 @@ impl Tale {
 
     fn judge(self, hands_out: bool) -> Vec<String> {
         let mut events = self.0;
-        // If one API call ends at the moment when another one begins, the two calls count as
-        // overlapping.
+        // If one API call returns at the same instant that another begins, the two calls are
+        // treated as overlapping.
         events.sort_by_key(|(at, ends, _)| (*at, *ends));
         let mut oracle = ClientOracle::new(hands_out);
         events.into_iter().flat_map(|(_, _, e)| oracle.observe(&ClientFact::Call(e))).collect()
@@ -75,8 +77,9 @@ fn value(name: &str) -> RegisterOutput {
     Value(text(name))
 }
 
-/// Creates a list of queue items from a text such as `a* b`. A star marks a pending item, and an
-/// item without a star is waiting.
+/// Builds a list of queue items from space-separated item names. A trailing `*` on a name marks the
+/// downlink as pending, which means that the server has started to send it. Other items are still
+/// waiting in the queue.
 fn items(words: &str) -> QueueOutput {
     let item = |word: &str| Item {
         name: word.trim_end_matches('*').to_owned(),
@@ -89,7 +92,7 @@ fn fine(tale: Tale) {
     assert_eq!(tale.judge(true), Vec::<String>::new());
 }
 
-/// Expects exactly one error report from the checker, with a text that contains `says`.
+/// Asserts that the checker reports exactly one error, and that the error message contains `says`.
 fn wrong(tale: Tale, says: &str) {
     one(&tale.judge(true), says);
 }
@@ -141,15 +144,16 @@ fn phantoms_and_refused_writes_are_caught() {
 fn a_reader_may_go_from_one_value_to_a_later_or_a_concurrent_one() {
     let forth = written("a", "b").ask("r", (10, 11), Get, value("a"));
     fine(forth.ask("r", (30, 31), Get, value("b")));
-    // The two writes overlap in time, so either of them can be the newer one.
+    // The two writes overlap in time, so either write could be the newer one.
     let apart = tale()
         .ask("w", (0, 50), Create(text("a")), None)
         .ask("x", (5, 60), Update(text("b")), Done)
         .ask("r", (61, 62), Get, value("b"))
         .ask("r", (63, 64), Get, value("a"));
     fine(apart);
-    // The checker judges each reader separately. Reader "s" can get the older value, because it has
-    // not seen the newer one.
+    // The checker tracks each client separately, so what client `r` has seen does not constrain
+    // client `s`. Only client `r` has seen the new value, so client `s` is still allowed to read
+    // the old value.
     let others = written("a", "b").ask("r", (30, 31), Get, value("b"));
     fine(others.ask("s", (32, 33), Get, value("a")));
 }
@@ -158,8 +162,9 @@ fn a_reader_may_go_from_one_value_to_a_later_or_a_concurrent_one() {
 fn an_older_value_after_a_newer_one_is_caught() {
     let back = written("a", "b").ask("r", (30, 31), Get, value("b"));
     wrong(back.ask("r", (32, 33), Get, value("a")), "after it saw b: monotonic reads");
-    // Client "s" has read the first value before the second write began. The first write is
-    // therefore the older one, although it got no answer.
+    // Client `s` reads the first write's value before the second write begins. The first write is
+    // never acknowledged, but it must have taken effect, because a client has read its value. Value
+    // `a` was visible before the write of `b` began, so `b` must be the newer value.
     let seen = tale()
         .ask("w", (0, 99), Create(text("a")), None)
         .ask("s", (5, 8), Get, value("a"))
@@ -194,7 +199,7 @@ fn what_was_deleted_does_not_come_back() {
     let seen = written("a", "b").ask("r", (30, 31), Get, value("b"));
     let seen = seen.ask("x", (40, 50), Delete, Done).ask("r", (60, 61), Get, NotFound);
     wrong(seen.ask("r", (62, 63), Get, value("b")), "after it saw that it was deleted");
-    // Reader "r" has not seen the deletion, so it can still get the deleted value.
+    // Client `r` has not observed the deletion, so it is still allowed to read the deleted value.
     fine(deleted().ask("r", (60, 61), Get, value("b")));
 }
 
@@ -204,7 +209,8 @@ fn a_writer_reads_its_write_or_a_later_one() {
     let later = written("a", "b").ask("x", (30, 90), Update(text("c")), None);
     fine(later.ask("w", (40, 41), Get, value("c")));
     wrong(written("a", "b").ask("w", (30, 31), Get, value("a")), "after it wrote b itself");
-    // A client whose write was not acknowledged may later read an older value.
+    // An unacknowledged update might not have taken effect, so the checker allows the writer to
+    // read the old value afterwards.
     let open = tale()
         .ask("w", (0, 9), Create(text("a")), Done)
         .ask("w", (20, 29), Update(text("b")), None)
@@ -240,7 +246,9 @@ fn queue_items_go_one_way() {
     wrong(shown(&["a* b", "a b"]), "as waiting, which is handed out, after it saw it handed out");
     wrong(shown(&["a b", "b", "a b"]), "as waiting, which is gone, after it saw that it was gone");
     wrong(shown(&["a b", "b", "a* b"]), "as handed out, which is gone");
-    // The first list need not contain the item "a", because the reader has not seen this item yet.
+    // The per-client checker only requires a queue listing to include the downlinks that the client
+    // already knows about. Here, the first response to client `r` omits downlink `a`. The checker
+    // allows the omission, because client `r` neither enqueued downlink `a` nor saw it earlier.
     fine(shown(&["b", "a b"]));
 }
 

@@ -13,8 +13,7 @@ pub(super) fn may_see(client: &Client, coming: &Coming<'_>) -> Option<String> {
 }
 
 /// Checks that the client has subscribed to the topic, and that the delivery has the right QoS. The
-/// right QoS is the lower one of two values: the QoS of the published message, and the QoS of the
-/// subscription.
+/// expected QoS is the minimum of the published message's QoS and the subscription's QoS.
 pub(super) fn is_wanted(client: &Client, coming: &Coming<'_>) -> Option<String> {
     let topic = TopicName::parse(coming.topic).ok()?;
     let Some(granted) = client.matching(&topic).map(|asked| asked.granted).max() else {
@@ -25,7 +24,7 @@ pub(super) fn is_wanted(client: &Client, coming: &Coming<'_>) -> Option<String> 
     (coming.qos != lower).then(|| format!("at QoS {} instead of {lower}", coming.qos))
 }
 
-/// Checks that the DUP flag is set only if the node has already sent the message over an earlier
+/// Checks that the DUP flag is set only if the message could have been sent on an earlier
 /// connection of the same session.
 pub(super) fn dup(client: &Client, coming: &Coming<'_>) -> Option<String> {
     if !coming.dup {
@@ -43,9 +42,9 @@ pub(super) fn dup(client: &Client, coming: &Coming<'_>) -> Option<String> {
     }
 }
 
-/// Checks that a client has not received a message more often than the publisher has sent it. The
-/// function counts only the deliveries that the client's current node has made since its last
-/// start.
+/// Checks that a client has not received a message more times than the publisher sent it. The
+/// delivery count is reset when the client connects to a different or rebooted node, because such a
+/// node has no record of earlier deliveries.
 pub(super) fn repeats(client: &mut Client, coming: &Coming<'_>, memory: u64) -> Vec<String> {
     let connection = client.connections;
     let got = client.got.entry(coming.item.clone()).or_default();

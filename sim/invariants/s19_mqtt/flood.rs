@@ -1,7 +1,7 @@
-//! Stores the MQTT messages that simulated clients have published, for the checker of invariant
-//! S19. Each message is stored with its publisher, its retain flag, and the times at which it was
-//! sent. The checker compares the broker's deliveries with a simple model that sends every message
-//! to every subscriber.
+//! Records the MQTT messages that simulated clients have published. The checker for invariant S19
+//! uses this record. Each message is stored with its publisher, its retain flag, and the times of
+//! its first transmission and its latest retransmission. The checker compares the broker's
+//! deliveries with a simple reference model that sends every message to every subscriber.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +14,8 @@ use crate::oracle::Message;
 /// A message that a simulated MQTT client has published.
 #[derive(Clone, Debug)]
 pub(super) struct Said {
-    /// Number of the message, in the order in which messages were first sent.
+    /// The message's sequence number. Messages are numbered in the order in which they were first
+    /// sent.
     pub(super) number: u64,
     /// The client that sent the message.
     pub(super) publisher: String,
@@ -24,24 +25,25 @@ pub(super) struct Said {
     pub(super) qos: u8,
     /// The retain flag of the message.
     pub(super) retain: bool,
-    /// When the publisher first sent the message.
+    /// The time at which the publisher first sent the message.
     pub(super) first: Duration,
-    /// When the publisher last sent the message.
+    /// The time at which the publisher last sent the message.
     pub(super) last: Duration,
-    /// How often the publisher has sent the message.
+    /// The number of times the publisher has sent the message.
     pub(super) times: u32,
-    /// When the node acknowledged the message to its publisher.
+    /// The time at which a node first acknowledged the message to its publisher.
     pub(super) acknowledged: Option<Duration>,
 }
 
-/// All messages that clients have published since the nodes last lost their data.
+/// The MQTT messages that clients have published. When the simulation wipes the nodes' disks, all
+/// messages published up to that point are marked as lost.
 #[derive(Debug, Default)]
 pub(super) struct Flood {
     said: BTreeMap<Bytes, Said>,
-    /// For each topic: the payloads of messages with the retain flag.
+    /// For each topic, the payloads of the messages that were published with the retain flag.
     retained: BTreeMap<TopicName, Vec<Bytes>>,
-    /// The payloads of messages that clients published before the nodes lost their data. Clients
-    /// may still receive such old messages after the loss of data.
+    /// The payloads of the messages that were published before the nodes' disks were wiped. A
+    /// message that was in flight when the disks were erased can still reach a client.
     lost: BTreeSet<Bytes>,
     numbers: u64,
 }
@@ -49,7 +51,9 @@ pub(super) struct Flood {
 impl Flood {
     /// Records that a client publishes a message.
     ///
-    /// Errors: another message has the same payload, or the topic of the message is invalid.
+    /// Errors: the topic is invalid, or a different message has already used the same payload.
+    /// Every message must have a different payload, because the checker identifies messages by
+    /// their payloads.
     pub(super) fn send(
         &mut self,
         at: Duration,
@@ -111,13 +115,17 @@ impl Flood {
         self.said.iter()
     }
 
-    /// Returns whether the broker has certainly replaced the retained message `said` by a newer one
-    /// before the time `by`.
+    /// Returns whether the broker has definitely replaced the given retained message with a newer
+    /// one. The broker must have acknowledged the newer message at or before the time `by`.
     ///
-    /// Another message is newer than `said` if it was first sent after the acknowledgement of
-    /// `said`. A later message of the same publisher is also newer, unless the publisher has
-    /// repeated `said` after it. The time of the later message is its last transmission if an
-    /// acknowledgement followed, and otherwise its first transmission.
+    /// Let A and B be retained messages on the same topic. B replaces A if the broker acknowledged
+    /// A before B was first sent. Two messages from the same client have a known order even if the
+    /// client did not wait for an acknowledgement, because the broker must process them in order.
+    /// If one client published both A and B, B also replaces A if the client did not retransmit A
+    /// after sending B. A retransmitted message has several send times, so the checker must choose
+    /// one for this comparison. If the broker acknowledged the message after its last
+    /// retransmission, that retransmission is taken as the send time. Otherwise, the message's
+    /// first transmission is taken as the send time.
     pub(super) fn is_superseded(&self, said: &Said, by: Duration) -> bool {
         let others = self.retained.get(&said.topic).into_iter().flatten();
         others.filter_map(|payload| self.said.get(payload)).any(|other| {
@@ -132,11 +140,11 @@ impl Flood {
         })
     }
 
-    /// Returns the retained messages that the broker must send to a new subscriber. The subscriber
-    /// sent its SUBSCRIBE at the time `asked`, and received the SUBACK at the time `granted`. The
-    /// result contains every matching topic that had a retained message at the time `asked`. The
-    /// result contains several messages for a topic if the checker cannot know which of them the
-    /// broker had retained.
+    /// Returns the retained messages that the broker must send to a new subscriber. The argument
+    /// `asked` is the time at which the subscriber sent its SUBSCRIBE, and `granted` is the time at
+    /// which it received the SUBACK. The result contains every matching topic that had a retained
+    /// message when the SUBSCRIBE was sent. If the checker cannot tell which message the broker had
+    /// retained for a topic, the result lists all candidates.
     pub(super) fn retained(
         &self,
         filter: &TopicFilter,

@@ -1,5 +1,5 @@
-//! Stores the session, the subscriptions and the received messages of one simulated MQTT client,
-//! for the checker of invariant S19.
+//! Tracks the session, subscriptions and received messages of one simulated MQTT client. The MQTT
+//! checker (invariant S19) uses these records to decide which messages the client must receive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,14 +16,14 @@ pub(super) enum Item {
     Message(Bytes),
 }
 
-/// Tells whether the broker has stored a session for an MQTT client.
+/// Indicates whether the broker has stored a session for an MQTT client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Kept {
     /// The broker has stored no session for the client.
     #[default]
     No,
-    /// It is unknown whether the broker has stored a session, because the client's connection
-    /// attempt got no answer.
+    /// The broker might or might not have stored a session. The client's next CONNACK will reveal
+    /// whether a session exists.
     Maybe,
     /// The broker has stored a session for the client.
     Yes,
@@ -33,32 +33,36 @@ pub(super) enum Kept {
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
     pub(super) filter: TopicFilter,
-    /// When the client first subscribed to this filter in the current session.
+    /// The time of the client's first SUBSCRIBE for this filter in the current session.
     pub(super) first: Duration,
-    /// When the client last subscribed to this filter.
+    /// The time of the client's latest SUBSCRIBE for this filter.
     pub(super) last: Duration,
-    /// The latest QoS that the node has granted, and the time of the first SUBACK in the current
-    /// session.
+    /// The first value is the QoS that the latest SUBACK granted for this filter. The second value
+    /// is the time of the filter's first SUBACK in this session.
     pub(super) granted: Option<(u8, Duration)>,
 }
 
-/// Counts the deliveries of one event or message in one MQTT session.
+/// Counts how many times one event or message was delivered during one MQTT session.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Got {
-    /// Number of the client's connection over which the event or message was last delivered.
+    /// Identifies the connection on which the event or message was last delivered. A client's
+    /// connections are numbered consecutively.
     pub(super) connection: u64,
-    /// How often the event or message was delivered over the connection with the number
-    /// `connection`.
+    /// How many times the client has received this event or message on that same connection.
     pub(super) here: u32,
-    /// Number of deliveries without the DUP flag that the node still remembers.
+    /// The number of times that the message or event was delivered without the DUP flag. This
+    /// counter is reset whenever the broker might have lost track of which messages it has
+    /// delivered, for example after a node restart.
     pub(super) plain: u32,
-    /// Number of the memory period in which the event or message was last delivered (see
-    /// [`Client::memories`]).
+    /// The value of the [`Client::memories`] counter for the connection that last delivered this
+    /// item. If the counter has increased since then, the broker might have forgotten the delivery
+    /// and is allowed to resend the item without the DUP flag.
     pub(super) memory: u64,
 }
 
-/// A topic whose retained message a new subscriber must receive. The subscriber can receive any
-/// message from the list `any_of`.
+/// A retained message that the broker must send to a new subscriber. The `any_of` set lists the
+/// acceptable payloads, because the checker cannot always tell which message the broker has
+/// retained.
 #[derive(Clone, Debug)]
 pub(super) struct Owed {
     pub(super) topic: TopicName,
@@ -68,15 +72,17 @@ pub(super) struct Owed {
 /// The current connection of an MQTT client.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Link {
-    /// When the node accepted the connection.
+    /// The time at which the node accepted the connection.
     pub(super) since: Duration,
-    /// True if the connection continues an earlier session.
+    /// True if the connection resumes an earlier session.
     pub(super) resumed: bool,
-    /// Number of the memory period in which the client connected (see [`Client::memories`]).
+    /// The value of the [`Client::memories`] counter when this connection was opened. The counter
+    /// increases whenever the broker might have forgotten which messages it has delivered to the
+    /// client.
     pub(super) memory: u64,
 }
 
-/// What the checker knows about one MQTT client.
+/// The checker's view of one MQTT client.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Client {
     /// The topics that the client's account is allowed to read.
@@ -86,45 +92,52 @@ pub(super) struct Client {
     pub(super) persistent: bool,
     /// True if the client's latest connection attempt asked for a clean start.
     pub(super) clean_start: bool,
-    /// The node of the client's latest connection attempt, and how often this node had started
-    /// before the attempt.
+    /// The node that the client last tried to connect to. The second value is the node's boot count
+    /// at the time of that attempt.
     pub(super) asks: (String, u64),
     /// True if the client has tried to connect to more than one node.
     pub(super) roams: bool,
-    /// True if the client's latest connection attempt has no answer yet.
+    /// True if the client has not yet received a response to its latest connection attempt.
     pub(super) unanswered: bool,
-    /// Until this time, an earlier connection attempt that got no answer can still take over the
-    /// client's session.
+    /// A CONNECT can still be in flight after the client has abandoned the attempt. This is the
+    /// latest time at which a node might process such a CONNECT. The broker treats a delayed
+    /// CONNECT as a new connection from the same client, so it might close the client's current
+    /// connection.
     pub(super) haunted_until: Duration,
-    /// Number of memory periods so far. During a memory period, the node remembers everything that
-    /// it has delivered to the client. A new memory period begins when the node restarts, and when
-    /// the client connects to another node.
+    /// Counts how often the broker might have forgotten which messages it has delivered to this
+    /// client. The counter is updated when the client tries to connect. As long as the counter does
+    /// not change, the broker must set the DUP flag on every redelivery. The record of delivered
+    /// messages is lost when the client's node restarts, or when the client connects to another
+    /// node.
     pub(super) memories: u64,
-    /// True if the nodes have lost their data since the client's latest connection attempt. The
-    /// answer to a connection attempt from before the data loss comes from the old cluster.
+    /// True if the simulation has wiped the nodes' disks since the client last sent a CONNECT. The
+    /// checker ignores the CONNACK for that CONNECT, because the CONNACK describes the broker's
+    /// state before the disks were wiped.
     pub(super) of_the_past: bool,
     pub(super) link: Option<Link>,
-    /// Number of connections that the client has had.
+    /// The number of times the client has connected.
     pub(super) connections: u64,
-    /// Subscriptions of the current session, by topic filter.
+    /// The subscriptions of the current session, keyed by topic filter.
     pub(super) asked: BTreeMap<String, Asked>,
     /// The deliveries to the client in the current session.
     pub(super) got: BTreeMap<Item, Got>,
-    /// How often the client has received each event or message at QoS 0.
+    /// The number of times the client has received each event or message at QoS 0.
     pub(super) lightly: BTreeMap<Item, u32>,
-    /// The newest message that the client has received, by publisher, topic and QoS. The map's
-    /// value contains the number of the message, and when the publisher first sent it. Messages of
-    /// the same publisher, topic and QoS must arrive in order.
+    /// The newest message that the client has received for each combination of publisher, topic and
+    /// QoS. Each map entry holds the message's sequence number and the time at which the publisher
+    /// first sent the message. Messages with the same publisher, topic and QoS must arrive in
+    /// order.
     pub(super) newest: BTreeMap<(String, TopicName, u8), (u64, Duration)>,
-    /// Events in the order in which the client first received them in the current session.
+    /// The IDs of the events that the client has received in the current session, in order of first
+    /// arrival.
     pub(super) events: Vec<String>,
-    /// Retained messages that the client must still receive.
+    /// The retained messages that the broker has yet to deliver to the client.
     pub(super) owed: Vec<Owed>,
 }
 
 impl Client {
-    /// Forgets everything about the client's current session. Later deliveries belong to a new
-    /// session.
+    /// Discards all records of the client's current session. Messages that the client receives
+    /// afterwards are counted as part of a new session.
     pub(super) fn forget_session(&mut self) {
         self.asked.clear();
         self.got.clear();
@@ -138,21 +151,21 @@ impl Client {
         self.asked.values().filter(|asked| asked.filter.matches(topic))
     }
 
-    /// Returns whether the client was certainly subscribed to a topic at the time `moment`, with a
-    /// QoS above 0.
+    /// Returns whether the client definitely had a subscription to the topic, with a QoS above 0,
+    /// at the given time.
     pub(super) fn subscribed_at(&self, topic: &TopicName, moment: Duration) -> bool {
         let mut granted = self.matching(topic).filter_map(|asked| asked.granted);
         granted.any(|(qos, since)| qos > 0 && since <= moment)
     }
 
-    /// Returns whether the client had asked for a subscription to a topic before the time `moment`.
-    /// The function ignores subscriptions with a granted QoS of 0.
+    /// Returns whether the client had sent a SUBSCRIBE for the topic by the given time. The
+    /// function ignores subscriptions with a granted QoS of 0.
     pub(super) fn asked_before(&self, topic: &TopicName, moment: Duration) -> bool {
         let granted = |asked: &Asked| asked.granted.is_some_and(|(qos, _)| qos > 0);
         self.matching(topic).any(|asked| granted(asked) && asked.first <= moment)
     }
 
-    /// Returns whether the client's session survives a lost connection and a restart of the node.
+    /// Returns whether the client's session will survive a dropped connection or a node restart.
     pub(super) fn is_lasting(&self) -> bool {
         self.persistent && self.kept == Kept::Yes
     }

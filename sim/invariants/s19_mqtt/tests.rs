@@ -1,4 +1,5 @@
-//! Tests the checker of invariant S19 (MQTT) with correct and with faulty sequences of facts.
+//! Tests the checker for invariant S19 (MQTT) with both valid and invalid sequences of simulation
+//! events.
 
 use bytes::Bytes;
 
@@ -39,8 +40,8 @@ fn subscribed(client: &str, filter: &str, qos: u8) -> Fact {
     Fact::Subscribed { client: owned(client), filter: owned(filter), qos }
 }
 
-/// Returns the facts of a client that connects with a persistent session, and subscribes with QoS
-/// 1.
+/// Simulates a client that connects with a persistent session and subscribes at QoS 1. Returns the
+/// resulting simulation events.
 fn listener(client: &str, filter: &str) -> Vec<Fact> {
     vec![
         account(client, SCOPE),
@@ -51,7 +52,8 @@ fn listener(client: &str, filter: &str) -> Vec<Fact> {
     ]
 }
 
-/// Returns the facts of a client that connects with a clean start, and subscribes with QoS 0.
+/// Simulates a client that connects with Clean Start and subscribes at QoS 0. Returns the resulting
+/// simulation events.
 fn onlooker(client: &str, filter: &str) -> Vec<Fact> {
     vec![
         account(client, SCOPE),
@@ -62,7 +64,8 @@ fn onlooker(client: &str, filter: &str) -> Vec<Fact> {
     ]
 }
 
-/// Returns the facts of a client that disconnects, connects again, and continues its session.
+/// Simulates a client that disconnects, reconnects and resumes its session. Returns the resulting
+/// simulation events.
 fn back(client: &str) -> Vec<Fact> {
     vec![disconnected(client), connecting(client, false, true), connected(client, true)]
 }
@@ -104,7 +107,8 @@ fn sent(f_cnt: u32) -> Fact {
     Fact::UplinkSent { reading: reading(f_cnt, "21.5"), confirmed: false }
 }
 
-/// Returns the facts of an event that a client receives.
+/// Simulates the delivery of an uplink event to an MQTT client. Returns two simulation records: one
+/// with the uplink's contents, and one with the MQTT topic, QoS and DUP flag.
 fn delivered(client: &str, id: &str, f_cnt: u32, (qos, dup): (u8, bool)) -> Vec<Fact> {
     let event = event(id, reading(f_cnt, "21.5"));
     let topic = owned("application/7/device/1/event/up");
@@ -114,8 +118,8 @@ fn delivered(client: &str, id: &str, f_cnt: u32, (qos, dup): (u8, bool)) -> Vec<
     ]
 }
 
-/// Returns the only violation that the checker finds in a sequence of facts. Panics if the checker
-/// finds no violation or more than one.
+/// Runs the checker on a sequence of simulation events, expects exactly one violation, and returns
+/// its text. Panics if the checker finds no violation or more than one.
 fn violated(history: impl IntoIterator<Item = Fact>) -> String {
     let found = judge(&mut Mqtt::default(), history);
     assert_eq!(found.len(), 1, "{found:?}");
@@ -135,8 +139,8 @@ fn a_day_of_a_listener_passes() {
     let mut history = listener("app1", "application/7/board/#");
     history.extend([said(m1.clone()), got("app1", m1.clone()), done(m1.clone()), said(m2.clone())]);
     history.extend(back("app1"));
-    // The client has not acknowledged the message m1 before it disconnects. When the client has
-    // connected again, the node repeats m1 with the DUP flag, and then sends m2.
+    // The client disconnects without acknowledging message m1. After the client reconnects, the
+    // node redelivers m1 with the DUP flag and then sends m2.
     history.extend([got("app1", again(m1)), got("app1", m2.clone()), done(m2), rested("app1")]);
     passes(history);
 }
@@ -147,14 +151,15 @@ fn at_qos_1_what_was_acknowledged_must_arrive() {
     let lost = [said(m1.clone()), done(m1.clone()), rested("app1")];
     let text = violated([listener("app1", "application/7/#"), lost.to_vec()].concat());
     assert!(text.contains("app1 has not got m1"), "{text}");
-    // A message is allowed to be missing if the node has not acknowledged it. Any message is
-    // allowed to be missing if the subscriber need not work at the end of the simulation.
+    // A message is allowed to be lost if the node never acknowledged it. Near the end of a
+    // simulation, the simulator chooses some subscribers and repairs all faults that affect them.
+    // Subscribers that were not chosen are allowed to miss messages.
     let open = [said(m1.clone()), rested("app1")];
     passes([listener("app1", "application/7/#"), open.to_vec()].concat());
     let others = [said(m1.clone()), done(m1.clone()), rested("app2")];
     passes([listener("app1", "application/7/#"), others.to_vec()].concat());
-    // A message is also allowed to be missing if it is older than the subscription, or if the
-    // message or the subscription has QoS 0.
+    // A subscriber is also allowed to miss a message that was published before it subscribed. A
+    // subscriber is allowed to miss a message if either the message or the subscription has QoS 0.
     let early = vec![said(m1.clone()), done(m1)];
     let late = [early, listener("app1", "application/7/#"), vec![rested("app1")]].concat();
     passes(late);
@@ -213,14 +218,15 @@ fn a_repetition_says_so_unless_the_node_has_forgotten_or_the_publisher_said_it_a
         ]
     };
     passes([before.clone(), elsewhere("n2"), vec![got("app1", m1.clone())]].concat());
-    // The restart of another node does not matter: the client's node still remembers its
-    // deliveries.
+    // The client is connected to node n1, so a restart of node n2 makes no difference. Node n1
+    // still remembers that it has delivered the message, so it must set DUP when it sends the
+    // message again.
     let another = Fact::Started { node: owned("n2") };
     let others = [vec![another], back("app1"), vec![got("app1", m1.clone())]].concat();
     let text = violated([before.clone(), others].concat());
     assert!(text.contains("2 times without DUP"), "{text}");
-    // The node sends a CONNACK and a message before it is killed. Both the CONNACK and the message
-    // arrive only after the node's restart.
+    // The node sends a CONNACK and a message before it is killed. The CONNACK and the message do
+    // not reach the client until after the node has restarted.
     let said_before = vec![
         said(m1.clone()),
         disconnected("app1"),
@@ -236,9 +242,10 @@ fn a_repetition_says_so_unless_the_node_has_forgotten_or_the_publisher_said_it_a
     let twice = vec![got("app1", m1.clone())];
     let text = violated([before.clone(), twice].concat());
     assert!(text.contains("2 times on one connection"), "{text}");
-    // After the restart of the node, a second copy of the message arrives over the client's old
-    // connection. The node must have sent the second copy before its restart, when it still
-    // remembered the first delivery. The second copy is therefore a violation.
+    // The node sends the same message twice on one connection, and then restarts. The second copy
+    // is delayed in the network and reaches the client after the restart. A restart can justify a
+    // duplicate, but this duplicate was sent before the node restarted. The checker is expected to
+    // report the duplicate as a violation.
     let late = vec![restarted(), got("app1", m1)];
     let text = violated([before, late].concat());
     assert!(text.contains("2 times on one connection"), "{text}");
@@ -275,8 +282,8 @@ fn one_publisher_on_one_topic_comes_in_order() {
     let text =
         violated([listener("app1", "application/7/#"), both.clone(), turned.clone()].concat());
     assert!(text.contains("out of order"), "{text}");
-    // Repeated messages are allowed to arrive after newer ones. Messages on different topics can
-    // arrive in any order.
+    // A redelivered message is allowed to arrive after newer messages. Messages on different topics
+    // can arrive in any order.
     let again = vec![got("app1", m1), got("app1", m2.clone())];
     let repeated = vec![got("app1", again_of("m1")), got("app1", again_of("m2"))];
     passes(
@@ -349,8 +356,8 @@ fn a_kept_session_is_there_and_a_clean_start_finds_none() {
     assert!(text.contains("the persistent session is gone"), "{text}");
     let lost = vec![Fact::DiskLost { node: owned("n1"), wiped: true }];
     passes([begin.clone(), lost.clone(), gone].concat());
-    // The CONNACK and the last event of the old cluster arrive only after the nodes have lost their
-    // data.
+    // A CONNACK and an uplink event are still in flight to the client when the simulation wipes the
+    // nodes' disks.
     let late = [disconnected("app1"), connecting("app1", false, true)];
     let answer = vec![connected("app1", true)];
     let told = delivered("app1", "e1", 1, (1, false));
@@ -363,7 +370,7 @@ fn a_kept_session_is_there_and_a_clean_start_finds_none() {
     let found = vec![connected("app1", true)];
     let text = violated([first, vec![connected("app1", false)], nothing, found].concat());
     assert!(text.contains("a session out of nothing"), "{text}");
-    // The node may have created a session even if the client received no answer to its CONNECT.
+    // The node might have created a session even if the client received no response to its CONNECT.
     let unanswered =
         vec![account("app1", SCOPE), connecting("app1", false, true), disconnected("app1")];
     let answered = vec![connecting("app1", false, true), connected("app1", true)];
@@ -417,8 +424,8 @@ fn a_connection_that_was_replaced_is_silent() {
     };
     let begin =
         [listener("app1", "application/7/#"), back("app1"), vec![said(m1.clone())]].concat();
-    // The publisher sent the message at 8 s. The client's newer connection began at 7 s, so the old
-    // connection must not deliver this message.
+    // The publisher sent the message at 8 s. The client had opened a new connection at 7 s, so the
+    // broker must not deliver this message on the old connection.
     let text = violated([begin.clone(), stale(7, Some(m1.clone()))].concat());
     assert!(text.contains("two live connections of app1"), "{text}");
     passes([begin.clone(), stale(8, Some(m1))].concat());

@@ -1,5 +1,5 @@
-//! Tests the checker of invariant V5 (receive windows) with correct and with faulty sequences of
-//! facts.
+//! Tests the checker for invariant V5 (receive windows) with both valid and invalid sequences of
+//! simulation events.
 
 use super::*;
 use crate::invariants::history::{
@@ -8,8 +8,9 @@ use crate::invariants::history::{
 };
 use crate::oracle::Setting;
 
-/// Passes facts to the checker of V5, and returns the violations that it finds. Each fact has its
-/// time in milliseconds. The function adds the beginning and the end of the simulation.
+/// Feeds simulation events to the receive window checker, and returns the violations that it
+/// reports. Each simulation event is paired with its time in milliseconds. The function adds a
+/// `Begins` event before the given events and an `Ended` event after them.
 fn found(setting: Setting, history: &[(u64, Fact)]) -> Vec<String> {
     let mut windows = Windows::default();
     let begin = [(0, Fact::Begins(setting))];
@@ -75,7 +76,7 @@ fn where_every_gateway_is_sending_something_else_nothing_is_missed() {
         frequency_hz: 868_100_000,
         modulation: SF7,
     };
-    // RX1 opens when the gateway's counter shows 1 s, and RX2 when it shows 2 s.
+    // RX1 opens when the gateway's counter reaches 1 s, and RX2 opens at 2 s.
     let other = |tmst, millis| Fact::DownlinkHanded {
         how: Transmission {
             token: 9,
@@ -173,8 +174,10 @@ fn a_gateway_that_was_moved_is_not_relied_on_until_it_is_known_again() {
     assert!(found(SETTING, &[unanswered(), hopped(10_200)].concat()).is_empty(), "under way");
     assert_eq!(found(SETTING, &[hopped(9_000), unanswered()].concat()).len(), 1, "known again");
     assert_eq!(found(SETTING, &[unanswered(), hopped(13_000)].concat()).len(), 1, "afterwards");
-    // The second gateway is connected to a node, but the node may have sent the answer to the
-    // gateway that has switched to another node.
+    // Gateway 1 has just switched nodes and cannot receive downlinks yet. Gateway 2 also receives
+    // the uplink and is able to transmit a response. The server might still send its response
+    // through gateway 1, where the response would be lost. The checker must therefore tolerate a
+    // missing response.
     let other = Fact::Heard {
         gateway: gateway(2),
         tmst: 0,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::SECTOR_LEN;
 use super::surface::{Inode, Surface, index};
 
-/// Returns the sectors that contain the `len` bytes of a file from `offset` on.
+/// Returns the range of sectors that covers `len` bytes of a file, starting at `offset`.
 pub(super) fn sectors(offset: u64, len: usize) -> Range<usize> {
     if len == 0 {
         return 0..0;
@@ -17,8 +17,8 @@ pub(super) fn sectors(offset: u64, len: usize) -> Range<usize> {
     index(offset / SECTOR_LEN)..index(last / SECTOR_LEN) + 1
 }
 
-/// For each sector of each file: the virtual time at which it became durable; `None` for a sector
-/// that was never written.
+/// Records, for each sector of each file, the simulated time at which the sector became durable.
+/// The entry is `None` if the sector was never written.
 #[derive(Debug, Default)]
 pub(super) struct Ages(BTreeMap<Inode, Vec<Option<Duration>>>);
 
@@ -40,19 +40,22 @@ impl Ages {
         }
     }
 
-    /// Forgets the sectors of a file from number `first` on, because the file has become shorter.
+    /// Discards the write timestamps of a file's sectors, starting at the sector with index
+    /// `first`. Call this when the file is truncated.
     pub(super) fn cut_off(&mut self, file: Inode, first: usize) {
         if let Some(stamps) = self.0.get_mut(&file) {
             stamps.truncate(first);
         }
     }
 
-    /// Forgets the sectors of files that the disk no longer contains.
+    /// Discards the write timestamps of deleted files.
     pub(super) fn sweep(&mut self, surface: &Surface) {
         self.0.retain(|file, _| surface.files.contains_key(file));
     }
 
-    /// Returns the sectors of a file that became durable longer than `older_than` ago.
+    /// Returns the indexes of a file's sectors that have not been written recently. A sector is
+    /// included only if its age exceeds `older_than`. A sector's age is the time since its last
+    /// write became durable.
     pub(super) fn old(
         &self,
         file: Inode,

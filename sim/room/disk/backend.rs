@@ -1,4 +1,4 @@
-//! Lets the database redb use a file of the simulated disk as its `StorageBackend`.
+//! Implements redb's `StorageBackend` for a file on the simulated disk.
 
 use std::io;
 
@@ -8,8 +8,8 @@ use super::Disk;
 use super::surface::Inode;
 use crate::runtime::held;
 
-/// An open file on the simulated disk. Every access fails after the death of the machine, or of the
-/// process that has opened the file.
+/// An open file on the simulated disk. Every access fails after the machine has crashed or the
+/// process that opened the file has died.
 #[derive(Clone, Debug)]
 pub struct DiskFile {
     pub(super) disk: Disk,
@@ -39,7 +39,7 @@ impl DiskFile {
         })
     }
 
-    /// Returns the file's number on the disk. A copy of the file has another number.
+    /// Returns the file's inode number. A copy of the file has a different inode number.
     pub fn inode(&self) -> u64 {
         self.file
     }

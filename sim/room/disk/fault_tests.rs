@@ -1,5 +1,5 @@
-//! Tests the disk faults that occur only on request. A fault must affect only the chosen position
-//! and time. The same seed must give the same fault again.
+//! Tests the disk faults that have to be injected explicitly. An injected fault must affect only
+//! the selected data, and only at the selected time. The same seed must reproduce the same fault.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ fn disk(seed: u64) -> Disk {
     Disk::new(Seed(seed), "n1", Speed::default())
 }
 
-/// Creates a disk with a durable file `f`, which contains `len` bytes of the value 7.
+/// Creates a disk with a durable file `f` that consists of `len` bytes, all set to 7.
 async fn with_file(seed: u64, len: usize) -> (Disk, DiskFile) {
     let disk = disk(seed);
     disk.write_file("f", &vec![7; len]).unwrap();
@@ -25,7 +25,7 @@ async fn with_file(seed: u64, len: usize) -> (Disk, DiskFile) {
     (disk, file)
 }
 
-/// Returns the positions of all bytes in the file `f` that no longer have the value 7.
+/// Returns the offsets of the bytes in the file `f` that differ from the initial fill value, 7.
 fn changed(disk: &Disk) -> BTreeSet<usize> {
     let bytes = disk.read_file("f").unwrap();
     bytes.iter().enumerate().filter(|(_, byte)| **byte != 7).map(|(place, _)| place).collect()
@@ -37,8 +37,9 @@ fn rot_turns_bits_of_what_has_lain_long_and_of_nothing_else() {
         let (disk, file) = with_file(3, 4_096).await;
         assert_eq!(disk.rot(50, HOUR), 0, "nothing is an hour old");
         sleep_virtual(HOUR * 2).await;
-        // Only old, durable sectors can get flipped bits. Write one sector durably, so that it is
-        // no longer old. Then write to the next sector without an fsync.
+        // The simulated disk flips bits only in sectors that are durable and were written long ago.
+        // Rewrite and fsync one sector, so that it counts as recently written. Then write to the
+        // next sector without an fsync.
         file.put(512, &[7; 512]).unwrap();
         file.sync().unwrap();
         disk.flush().await.unwrap();
@@ -68,7 +69,8 @@ fn rot_ends_with_a_write_or_a_scrub_and_a_lost_write_brings_it_back() {
         disk.power_cut();
         let file = disk.open("f").unwrap();
         if changed(&disk).is_empty() {
-            // The write has survived the power cut, so the flipped bits cannot return.
+            // In this case the write survived the power cut. The write has replaced the corrupted
+            // bytes, so `scrub` has nothing to repair.
             assert_eq!(disk.scrub(), 0);
         }
         disk.restore(&unwritten);
@@ -117,8 +119,9 @@ fn rot_replays_from_the_seed_and_shifts_nothing_else() {
     assert_eq!(clean.1, rotten(3).1, "fsyncs take what they took");
 }
 
-/// Writes `len` bytes of the value 9 at `offset`, and lets the disk misdirect this write. Returns
-/// the content of the file `f` before and after a power cut.
+/// Simulates a misdirected write: the data is addressed to `offset` in a file, but the disk stores
+/// it somewhere else. The data consists of `len` bytes with the value 9. Returns two copies of the
+/// file's contents: one read before a power cut and one read after it.
 fn misdirected(seed: u64, offset: u64, len: usize) -> [Vec<u8>; 2] {
     run(async move {
         let (disk, file) = with_file(seed, 4_096).await;

@@ -1,18 +1,19 @@
 //! Simulates the disk of one machine. The data on the disk survives a restart of the node. A power
-//! cut can destroy all data that no fsync has stored yet.
+//! cut can destroy any data that has not been fsynced yet.
 //!
 //! Writes return immediately, because they go to a simulated page cache. [`Disk::flush`] waits
 //! until all earlier writes are durable, like a real fsync. Each fsync takes a random time, and
-//! some fsyncs take very long on purpose. If all fsyncs were fast, the simulator could not find
-//! nodes that answer before their data is durable.
+//! some fsyncs take very long on purpose. If all fsyncs were fast, the simulator could not catch a
+//! node that responds before its data is durable.
 //!
-//! Call [`Disk::power_cut`] *before* the node's tasks are killed. If the tasks were killed first,
-//! their destructors could still write a clean shutdown to the disk.
+//! Call [`Disk::power_cut`] *before* the node's tasks are killed. If the tasks were killed before
+//! the power cut, their destructors could close the database cleanly, which cannot happen in a real
+//! power cut.
 //!
-//! Some disk faults occur only on request. [`Disk::rot`] flips bits in old durable data.
-//! [`Disk::misdirect_next_write`] makes the disk store a write at a wrong position.
-//! [`Disk::fill_at_write`] makes the disk full at a chosen write. Each kind of random fault has its
-//! own random generator.
+//! Some disk faults never occur spontaneously and must be injected explicitly. [`Disk::rot`] flips
+//! bits in old durable data. [`Disk::misdirect_next_write`] makes the disk store a write at the
+//! wrong offset. [`Disk::fill_at_write`] makes the disk run out of space at a chosen write. Each
+//! kind of random fault has its own random generator.
 
 mod age;
 mod backend;
@@ -39,11 +40,12 @@ use platter::Platter;
 use room::Room;
 use surface::Inode;
 
-/// A function that gets the content of each write to a disk. The function must not call the disk.
+/// A callback that receives the data of every write to a disk. The callback must not call any
+/// method of the `Disk`.
 pub type Tap = Box<dyn FnMut(&[u8]) + Send>;
 
-/// The function that observes the writes to a disk, if any. This wrapper implements `Debug`,
-/// because a closure does not.
+/// The callback that observes the writes to a disk, if any. Closures do not implement `Debug`, so
+/// the callback is wrapped in this type, which does.
 #[derive(Default)]
 struct Tapped(Option<Tap>);
 
@@ -58,13 +60,13 @@ impl fmt::Debug for Tapped {
 pub struct Speed {
     /// Shortest and longest time of a normal fsync.
     pub usual: Range<Duration>,
-    /// Share of slow fsyncs, 0 to 1.
+    /// Fraction of fsyncs that are slow, from 0 to 1.
     pub slow_share: f64,
     /// Shortest and longest time of a slow fsync.
     pub slow: Range<Duration>,
-    /// Share of fsyncs that must wait because the disk is busy with other work, 0 to 1.
+    /// Fraction of fsyncs that stall because the disk is busy with other work, from 0 to 1.
     pub stall_share: f64,
-    /// Shortest and longest time of an fsync that waits for other work of the disk.
+    /// Shortest and longest duration of an fsync that stalls on a busy disk.
     pub stall: Range<Duration>,
 }
 
@@ -83,7 +85,8 @@ impl Default for Speed {
 }
 
 impl Speed {
-    /// Chooses at random how long one fsync takes. Each call uses the same number of random values.
+    /// Chooses at random how long one fsync takes. Each call consumes the same number of random
+    /// values.
     fn draw(&self, dice: &mut Dice) -> Duration {
         let (slow, stall) = (dice.chance(self.slow_share), dice.chance(self.stall_share));
         let times = [&self.usual, &self.slow, &self.stall].map(|range| dice.between(range));
@@ -91,10 +94,10 @@ impl Speed {
     }
 }
 
-/// A planned power cut at a chosen write.
+/// A power cut that is scheduled to occur at a chosen write.
 #[derive(Debug)]
 struct Trap {
-    /// Number of writes until the power cut, including the write that causes the power cut.
+    /// Countdown of writes: the simulator cuts the power when a write brings this number to 0.
     writes: u64,
     sprung: OnceSender<()>,
 }
@@ -102,24 +105,25 @@ struct Trap {
 #[derive(Debug)]
 struct State {
     platter: Platter,
-    /// How often the process or the machine has died, or the disk was replaced. After each death or
-    /// replacement, all files must be opened again.
+    /// A counter that is used to detect stale file handles. The counter is incremented whenever the
+    /// process dies, the machine crashes or the disk is replaced. Each increment invalidates all
+    /// open file handles.
     boot: u64,
     speed: Speed,
-    /// Factor by which each fsync takes longer than [`Speed`] says.
+    /// Multiplier for the fsync durations that are configured in [`Speed`].
     slow: u32,
     /// Number of requested fsyncs that [`Disk::enqueue`] has not put into the disk's queue yet.
     unpaid: u32,
     busy_until: Duration,
-    /// The fsyncs that are not complete yet. For each fsync: the virtual time of its end, and the
-    /// number of the last journal entry that it covers.
+    /// The fsyncs in progress. Each entry holds the simulated time at which an fsync completes, and
+    /// a sequence number. The fsync makes all changes up to that sequence number durable.
     under_way: VecDeque<(Duration, u64)>,
     room: Room,
     fail_sync: bool,
     trap: Option<Trap>,
     tap: Tapped,
-    /// Random generators that decide how long fsyncs take, what a power cut destroys, which bits
-    /// flip, and where misdirected writes are stored.
+    /// Separate random number generators for fsync durations, power cuts, bit rot and misdirected
+    /// writes.
     times: Dice,
     cuts: Dice,
     rot: Dice,
@@ -145,7 +149,8 @@ impl State {
         Ok(())
     }
 
-    /// Completes all fsyncs that are due at `now`, even if no task waits for them.
+    /// Marks each queued fsync as complete if its completion time has been reached, even if no task
+    /// is waiting for the result.
     fn settle(&mut self, now: Duration) {
         while let Some(&(done_at, mark)) = self.under_way.front()
             && done_at <= now
@@ -155,7 +160,7 @@ impl State {
         }
     }
 
-    /// Counts a write, and cuts the power if a power cut is planned for this write.
+    /// Counts a write, and cuts the power if a power cut is scheduled for this write.
     fn written(&mut self) {
         let Some(trap) = &mut self.trap else { return };
         trap.writes -= 1;
@@ -163,7 +168,7 @@ impl State {
             && let Some(trap) = self.trap.take()
         {
             self.lose_power();
-            // Ignore the error, because there may be no task that waits for the power cut.
+            // The receiver might already have been dropped, so ignore a send error.
             let _ = trap.sprung.send(());
         }
     }
@@ -180,7 +185,7 @@ impl State {
         self.room.empty();
     }
 
-    /// Makes all open files unusable, because the machine has died or its disk was replaced.
+    /// Invalidates all open files, because the machine has crashed or its disk was replaced.
     fn forget_users(&mut self) {
         self.boot += 1;
         self.unpaid = 0;
@@ -202,7 +207,8 @@ pub struct Flush {
 }
 
 impl Disk {
-    /// Creates an empty disk. The names of its random generators contain the name of the machine.
+    /// Creates an empty disk. The disk's random number generators are seeded from `seed` and the
+    /// machine's name, so each machine's disk behaves differently.
     pub fn new(seed: Seed, machine: &str, speed: Speed) -> Self {
         Self(Arc::new(Mutex::new(State {
             platter: Platter::default(),
@@ -251,8 +257,8 @@ impl Disk {
         state.unpaid += 1;
     }
 
-    /// Deletes the name of a file. A power cut before the next fsync of the folder can restore this
-    /// name.
+    /// Unlinks a file. The file can reappear if the power is cut before the next fsync of the
+    /// folder.
     pub fn remove(&self, name: &str) {
         held(&self.0).platter.remove(name);
     }
@@ -278,7 +284,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Puts all requested fsyncs into the disk's queue, and returns the last of them.
+    /// Schedules the fsyncs that have been requested so far, giving each a random duration. Returns
+    /// a handle that the caller can use to wait for all scheduled fsyncs to complete.
     pub fn enqueue(&self) -> Flush {
         let now = virtual_now();
         let mut state = held(&self.0);
@@ -298,7 +305,7 @@ impl Disk {
 
     /// Waits until an fsync is complete. All changes that the fsync covers are then durable.
     ///
-    /// Errors: `NotConnected` if the machine has died during the wait.
+    /// Errors: `NotConnected` if the machine crashed during the wait.
     pub async fn finish(&self, flush: Flush) -> io::Result<()> {
         if virtual_now() < flush.done_at {
             sleep_virtual_until(flush.done_at).await;
@@ -311,38 +318,42 @@ impl Disk {
         Ok(())
     }
 
-    /// Waits until all requested fsyncs are complete. All changes before these fsyncs are then
-    /// durable.
+    /// Waits until all requested fsyncs are complete. Each completed fsync has made the changes
+    /// that preceded it durable.
     ///
-    /// Errors: those of [`Self::finish`].
+    /// Errors: the same as for [`Self::finish`].
     pub async fn flush(&self) -> io::Result<()> {
         self.finish(self.enqueue()).await
     }
 
-    /// Cuts the power of the machine. At random, data without an fsync survives completely, in part
-    /// or not at all. Call this function before the node's tasks are killed.
+    /// Cuts the power of the machine. The simulator decides at random whether unsynced data
+    /// survives completely, partly or not at all. Call this function before the node's tasks are
+    /// killed.
     ///
-    /// An fsync is complete when its time is over, even if a paused task still waits for the fsync.
+    /// An fsync takes effect as soon as its simulated duration has elapsed. The fsynced data is
+    /// then safe from a power cut. The data is safe even if the task that awaits the fsync has not
+    /// woken up yet.
     pub fn power_cut(&self) {
         held(&self.0).lose_power();
     }
 
-    /// Cuts the power at the `n`-th write from now on, counted from 1. A change of a file's length
-    /// also counts as a write. After the power cut, the disk refuses all accesses of the node. The
-    /// returned receiver then gets a message, and the caller must kill the node's tasks. A later
-    /// call replaces a planned power cut.
+    /// Schedules a power cut for the `n`-th write, where 1 is the next write. A change of a file's
+    /// length also counts as a write. After the power cut, every disk access by the node fails. The
+    /// returned channel signals the simulated power cut. The caller must then kill the node's
+    /// tasks. Calling this function again replaces the scheduled power cut.
     pub fn cut_at_write(&self, n: u64) -> OnceReceiver<()> {
         let (sprung, receiver) = Once::channel();
         held(&self.0).trap = Some(Trap { writes: n.max(1), sprung });
         receiver
     }
 
-    /// Cancels the power cut that was planned with [`Self::cut_at_write`].
+    /// Cancels the power cut that was scheduled with [`Self::cut_at_write`].
     pub fn disarm(&self) {
         held(&self.0).trap = None;
     }
 
-    /// Returns how often the process or the machine has died, or the disk was replaced.
+    /// Returns how many times in total the process has died, the machine has crashed or the disk
+    /// has been replaced.
     pub fn deaths(&self) -> u64 {
         held(&self.0).boot
     }
@@ -353,17 +364,19 @@ impl Disk {
         held(&self.0).boot += 1;
     }
 
-    /// Returns a copy of the durable data. The copy lacks all changes that no fsync has stored yet.
-    /// The copy contains flipped bits as ordinary data, so no repair can find them later.
+    /// Returns a copy of the durable data. The copy does not include changes that have not been
+    /// fsynced yet. The copy includes any corruption caused by simulated bit rot. The returned
+    /// image does not record which bits were corrupted. `scrub` needs that information, so it
+    /// cannot repair bit rot on a disk that was restored from an image.
     pub fn image(&self) -> Image {
         let mut state = held(&self.0);
         state.settle(virtual_now());
         state.platter.image()
     }
 
-    /// Replaces the whole content of the disk by an image of this disk or another disk. Call this
-    /// function only while the machine is off. The call cancels all planned faults, except the
-    /// power cut of [`Self::cut_at_write`].
+    /// Replaces the entire contents of the disk with an image taken from this disk or from another
+    /// disk. Call this function only while the machine is off. This function cancels all scheduled
+    /// faults, except a power cut scheduled by [`Self::cut_at_write`].
     pub fn restore(&self, image: &Image) {
         let mut state = held(&self.0);
         state.forget_users();
@@ -371,9 +384,9 @@ impl Disk {
         state.platter.restore(image, virtual_now());
     }
 
-    /// Replaces the whole content of the disk by copies of the files in an image. Each copy gets a
-    /// new inode number, as with the command `cp`. Call this function only while no process
-    /// uses the disk. The call cancels all planned faults, except the power cut of
+    /// Replaces the entire contents of the disk with copies of the files in an image. Each copy
+    /// gets a new inode number, as with the command `cp`. Call this function only while no process
+    /// uses the disk. This function cancels all scheduled faults, except a power cut scheduled by
     /// [`Self::cut_at_write`].
     pub fn restore_copies(&self, image: &Image) {
         let mut state = held(&self.0);
@@ -382,9 +395,9 @@ impl Disk {
         state.platter.restore_copies(image, virtual_now());
     }
 
-    /// Replaces this disk by an empty one with the same speed, capacity and observer
-    /// ([`Self::set_tap`]). Call this function only while the machine is off. The call cancels all
-    /// planned faults, except the power cut of [`Self::cut_at_write`].
+    /// Replaces this disk with an empty disk that has the same speed, capacity and write callback
+    /// ([`Self::set_tap`]). Call this function only while the machine is off. This function cancels
+    /// all scheduled faults, except a power cut scheduled by [`Self::cut_at_write`].
     pub fn wipe(&self) {
         let mut state = held(&self.0);
         state.forget_users();
@@ -392,20 +405,21 @@ impl Disk {
         state.platter.wipe();
     }
 
-    /// Makes the next fsync of a file fail. A power cut can then destroy the writes that this fsync
-    /// should have stored.
+    /// Makes the next fsync of a file fail. The writes that this fsync failed to make durable can
+    /// be lost in a later power cut.
     pub fn fail_next_sync(&self) {
         held(&self.0).fail_sync = true;
     }
 
-    /// Simulates bit rot: flips up to `bits` random bits in named files, and returns the number of
-    /// flipped bits. Bits flip only in sectors whose last write became durable longer than
-    /// `older_than` ago.
+    /// Simulates bit rot: flips up to `bits` random bits in files that have not been unlinked, and
+    /// returns the number of flipped bits. Only old sectors are corrupted. A sector is old if its
+    /// last write became durable more than `older_than` ago.
     ///
-    /// The machine sees the flipped bits immediately. The simulator thus assumes the worst case, in
-    /// which the page cache no longer contains the correct data. A new write replaces the flipped
-    /// bits at its position. After the write has become durable, a power cut cannot restore these
-    /// flipped bits. [`Self::scrub`] repairs all flipped bits that no write has replaced.
+    /// Reads return the corrupted data immediately. On a real machine, the page cache might hide
+    /// the corruption for a while, but the simulator assumes the worst case. Writing new data to a
+    /// corrupted location removes the corruption there. After corrupted data has been durably
+    /// overwritten, a power cut cannot bring the corruption back. [`Self::scrub`] repairs all
+    /// flipped bits that have not been overwritten.
     pub fn rot(&self, bits: u32, older_than: Duration) -> u32 {
         let now = virtual_now();
         let mut state = held(&self.0);
@@ -414,19 +428,21 @@ impl Disk {
         state.platter.rot(bits, older_than, now, &mut state.rot)
     }
 
-    /// Repairs all flipped bits that no write has replaced yet, as the scrub of a mirrored disk
-    /// does. Returns the number of repaired bits.
+    /// Repairs all flipped bits that have not been overwritten, like a scrub of a mirrored disk.
+    /// Returns the number of repaired bits.
     pub fn scrub(&self) -> u64 {
         held(&self.0).platter.scrub()
     }
 
-    /// Makes the disk store a later write at a wrong position: at another random sector of the same
-    /// file. The sector that should have changed keeps its old data. The fault affects the next
-    /// write that is at least one sector long and also fits at another position in its file.
+    /// Injects a misdirected write: the disk will store one write in a wrong, randomly chosen
+    /// sector of the same file. The write never reaches its intended sectors, so those sectors keep
+    /// their old data. The fault affects the next write that is at least one sector long. If the
+    /// file is so small that the data fits nowhere else, the fault is postponed to a later write.
     ///
-    /// The running machine does not notice the fault, because its page cache shows the written data
-    /// at the right position. After a power cut, the machine reads what the disk has really stored.
-    /// [`Tally::misdirected`] counts the write when it becomes durable.
+    /// A misdirected write goes unnoticed at first, because reads are served from the page cache,
+    /// where the data is correct. After a power cut, reads return the data that the disk actually
+    /// stored. The [`Tally::misdirected`] counter increases only when the misplaced data moves from
+    /// the page cache to the disk.
     pub fn misdirect_next_write(&self) {
         let mut state = held(&self.0);
         let state = &mut *state;
@@ -438,18 +454,19 @@ impl Disk {
         held(&self.0).room.capacity = bytes;
     }
 
-    /// Makes the disk full at the `n`-th write from now on, where 1 is the next write. The disk
-    /// refuses this write and the following ones, `writes` in total. A change that makes a file
-    /// longer also counts as a write. A later call replaces a fault that is still planned.
+    /// Makes the disk run out of space at the `n`-th write from now on, where 1 is the next write.
+    /// The `writes` argument specifies how many consecutive writes fail, starting with the `n`-th.
+    /// Extending a file also counts as a write. Only one "disk full" fault can be scheduled at a
+    /// time, so each call replaces the previous schedule.
     ///
-    /// The full disk refuses even writes that do not make a file longer. Some file systems copy
-    /// data at every write (copy on write), so every write needs free space.
+    /// While the disk is out of space, even overwriting existing data fails. This behaviour models
+    /// a copy-on-write file system, where every write needs free space.
     pub fn fill_at_write(&self, n: u64, writes: u32) {
         held(&self.0).room.fill_at(n, writes);
     }
 
-    /// Returns how many writes and file extensions were requested since the disk was new. Refused
-    /// writes count too.
+    /// Returns the number of writes attempted since the disk was created. Extending a file also
+    /// counts as a write. Rejected writes are included in the count.
     pub fn writes_seen(&self) -> u64 {
         held(&self.0).room.seen
     }
@@ -470,14 +487,14 @@ impl Disk {
         held(&self.0).speed = speed;
     }
 
-    /// Makes each fsync take `factor` times as long as [`Speed`] says. Fsyncs that are already in
-    /// the disk's queue do not change.
+    /// Multiplies the fsync durations that are configured in [`Speed`] by `factor`. Fsyncs that are
+    /// already queued keep their original completion times.
     pub fn slow_by(&self, factor: u32) {
         held(&self.0).slow = factor.max(1);
     }
 
-    /// Calls the function `tap` with the content of every write, when the machine requests the
-    /// write.
+    /// Registers the callback `tap`, which receives the data of every write at the moment the write
+    /// is issued.
     pub fn set_tap(&self, tap: Tap) {
         held(&self.0).tap = Tapped(Some(tap));
     }

@@ -1,15 +1,18 @@
-//! Stores two versions of a simulated disk: the content that the machine reads, and the content
-//! that a power cut would leave. The version that the machine reads is called the cache.
+//! Stores two versions of a simulated disk's contents: the cached version and the durable version.
+//! Reads are served from the cache, but only the durable data is certain to survive a power cut.
 //!
-//! Every write immediately changes the cache, and adds an entry to a journal. Each fsync also adds
-//! an entry to the journal. When an fsync is complete ([`Platter::settle`]), all changes that it
-//! covers are durable. A power cut chooses a random position in the journal. Fsyncs before the
-//! chosen position are complete, and all changes after this position are lost. Each earlier change
-//! without an fsync survives or gets lost at random. A power cut can also tear a write, so that
-//! only some of its sectors survive.
+//! Every write updates the cache immediately, and is appended to a list of pending operations
+//! called the journal. Fsync requests are appended to the same list, so that their order relative
+//! to the writes is known. When an fsync completes ([`Platter::settle`]), all changes that the
+//! fsync covers become durable. To simulate a power cut, the disk picks a random point in the list
+//! of pending operations as the moment of the power failure. All operations after the power failure
+//! are lost. Every fsync that precedes the chosen point in the list completes successfully. A
+//! change that was made before the power failure but not fsynced is kept or lost at random. A power
+//! cut can also tear a write, so that only some of its sectors survive.
 //!
-//! The names of files belong to their folder, which has its own fsync, as in POSIX. This module has
-//! no tasks and no clock, so each caller passes the present time as `now`.
+//! As in POSIX, creating, renaming or deleting a file is only guaranteed to be durable after an
+//! fsync of the directory. This module has no tasks and no clock, so callers pass the current time
+//! as `now`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -50,7 +53,7 @@ enum Op {
     SyncFolder,
 }
 
-/// What a power cut or a failed fsync does to a write that is not durable yet.
+/// The effect of a power cut or a failed fsync on a write that is not durable yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Lost,
@@ -89,23 +92,24 @@ pub struct Tally {
     pub syncs: u64,
     /// Number of power cuts.
     pub cuts: u64,
-    /// Number of changes that a power cut has destroyed completely.
+    /// Number of pending operations, such as writes or renames, that were lost entirely in a power
+    /// cut or a failed fsync.
     pub lost: u64,
-    /// Number of writes of which only a part has survived a power cut.
+    /// Number of writes that were only partly stored because of a power cut or a failed fsync.
     pub torn: u64,
-    /// Number of writes and file extensions that the disk has refused because it was full.
+    /// Number of attempts to write or extend a file that failed because the disk was full.
     pub refused: u64,
-    /// Number of bits that a fault has flipped in durable data.
+    /// Number of bits flipped by simulated bit rot.
     pub rotted: u64,
-    /// Number of bytes with a flipped bit that the machine has read. A byte that is read twice
-    /// counts twice.
+    /// Number of corrupted bytes that reads have returned as a result of bit rot. A byte that is
+    /// read twice counts twice.
     pub rotten_read: u64,
-    /// Number of writes that have become durable at a wrong position.
+    /// Number of writes that the disk has stored at the wrong offset because of an injected fault.
     pub misdirected: u64,
 }
 
-/// The cached and the durable content of a disk, with a journal of the changes that are not durable
-/// yet.
+/// The cached and the durable contents of a disk, plus a journal of the changes that are not
+/// durable yet.
 #[derive(Debug, Default)]
 pub(super) struct Platter {
     cache: Surface,
@@ -114,8 +118,8 @@ pub(super) struct Platter {
     journal: Vec<Entry>,
     numbers: u64,
     inodes: Inode,
-    /// A random number that selects the wrong position for the next misdirected write. `None` if no
-    /// such fault is planned.
+    /// `Some` if the disk has been told to store a write at a wrong offset. The value is a random
+    /// number that decides where in the file the misdirected write will land.
     stray: Option<u64>,
     pub(super) tally: Tally,
 }
@@ -134,7 +138,7 @@ impl Platter {
         self.journal.push(Entry { number: self.numbers, op });
     }
 
-    /// Makes a change of the disk completely durable.
+    /// Makes an operation, such as a write or a rename, fully durable.
     fn apply(&mut self, now: Duration, op: &Op) {
         match op {
             Op::Write(write) => self.land_all(now, write),
@@ -170,8 +174,8 @@ impl Platter {
         self.cache.files.get(&file).map_or(0, |content| content.bytes().len() as u64)
     }
 
-    /// Reads `len` bytes of a file from `offset` on. If `len` is `None`, reads up to the end of the
-    /// file. Returns `None` if the file is too short.
+    /// Reads `len` bytes from a file, starting at `offset`. If `len` is `None`, reads up to the end
+    /// of the file. Returns `None` if the file is too short.
     pub(super) fn read(&mut self, file: Inode, offset: u64, len: Option<usize>) -> Option<&[u8]> {
         let Some(content) = self.cache.files.get(&file) else {
             return (offset == 0 && len.unwrap_or(0) == 0).then_some(&[]);
@@ -204,14 +208,15 @@ impl Platter {
         self.record(Op::SyncFolder);
     }
 
-    /// Makes the disk store a later write at a wrong position in its file. The fault affects the
-    /// next write that is at least one sector long and also fits at another position in its file.
+    /// Injects a misdirected write: the disk will store one write at the wrong offset in its file.
+    /// The fault affects the next write that is at least one sector long. If the file is so small
+    /// that the data fits nowhere else, the fault is postponed to a later write.
     pub(super) fn misdirect(&mut self, dice: &mut Dice) {
         self.stray = Some(dice.draw());
     }
 
-    /// Returns the wrong offset at which the disk will store a write. Returns `None` if no fault
-    /// affects the write.
+    /// Decides whether an injected fault sends this write to the wrong offset, and returns that
+    /// offset if so. Returns `None` if no fault affects the write.
     fn lead_astray(&mut self, file: Inode, offset: u64, len: u64) -> Option<u64> {
         let draw = self.stray.filter(|_| len >= SECTOR_LEN)?;
         let room = self.len(file).checked_sub(len)?;
@@ -227,10 +232,10 @@ impl Platter {
         Some((place + u64::from(own.is_some_and(|own| place >= own))) * SECTOR_LEN)
     }
 
-    /// Handles a failed fsync of a file. Each write that this fsync should have stored becomes
-    /// durable completely, in part or not at all. The cache still shows the written data, but the
-    /// simulated kernel does not repeat the writes. Only a new write to the same position can make
-    /// the data durable.
+    /// Handles a failed fsync of a file. Each pending write to the file gets one of three random
+    /// outcomes: it is stored completely, stored partly, or lost. The written data remains readable
+    /// from the page cache, but the simulated kernel never retries writing it to the disk. After a
+    /// failed fsync, the caller must write the data again to make it durable.
     pub(super) fn orphan(&mut self, file: Inode, now: Duration, dice: &mut Dice) {
         for entry in std::mem::take(&mut self.journal) {
             match &entry.op {
@@ -264,35 +269,36 @@ impl Platter {
         Image(self.durable.copy())
     }
 
-    /// Replaces the whole content of the disk by an image.
+    /// Replaces the entire contents of the disk with an image.
     pub(super) fn restore(&mut self, image: &Image, now: Duration) {
         self.journal.clear();
         self.stray = None;
         self.durable = image.0.clone();
         self.cache = image.0.clone();
         self.ages.stamp_all(&self.durable, now);
-        // The image can come from another disk, and its files keep their numbers. New files must
-        // therefore get higher numbers than any file in the image.
+        // Restored files keep their inode numbers. Files restored from another disk might have
+        // higher inode numbers than this disk has allocated so far. To avoid collisions, new files
+        // must get higher inode numbers than all restored files.
         let last = image.0.files.keys().next_back().copied();
         self.inodes = self.inodes.max(last.unwrap_or(0));
     }
 
-    /// Replaces the whole content of the disk by copies of the files in an image. Each copy has a
-    /// new file number.
+    /// Replaces the entire contents of the disk with copies of the files in an image. Each copy
+    /// gets a new inode number.
     pub(super) fn restore_copies(&mut self, image: &Image, now: Duration) {
         let last = image.0.files.keys().next_back().copied();
         let above = self.inodes.max(last.unwrap_or(0));
         self.restore(&Image(image.0.renumbered(above)), now);
     }
 
-    /// Deletes all files of the disk and all entries of its journal.
+    /// Deletes all files on the disk, and clears the journal of pending operations.
     pub(super) fn wipe(&mut self) {
         self.restore(&Image(Surface::default()), Duration::ZERO);
     }
 
-    /// Flips up to `bits` bits in sectors that became durable longer than `older_than` ago. Returns
-    /// the number of flipped bits. The function always uses two random values for each of the
-    /// `bits`, even if fewer bits can flip.
+    /// Flips up to `bits` bits in sectors that have been durable for longer than `older_than`.
+    /// Returns the number of flipped bits. The function always consumes `2 * bits` random values,
+    /// even if it flips fewer bits than requested.
     pub(super) fn rot(
         &mut self,
         bits: u32,
@@ -322,8 +328,9 @@ impl Platter {
         turned
     }
 
-    /// Returns the sectors of named files that became durable longer than `older_than` ago. Sectors
-    /// that a pending write will change are excluded.
+    /// Returns the sectors whose age exceeds `older_than`. A sector's age is the time since its
+    /// last write became durable. Files that have been unlinked are ignored. The result also omits
+    /// sectors that are about to be overwritten by a pending write.
     fn old_sectors(&self, now: Duration, older_than: Duration) -> Vec<(Inode, usize)> {
         let mut dirty = BTreeSet::new();
         for entry in &self.journal {
@@ -345,19 +352,20 @@ impl Platter {
             .collect()
     }
 
-    /// Repairs all flipped bits that no write has replaced yet. Returns the number of repaired
+    /// Repairs all flipped bits that have not been overwritten. Returns the number of repaired
     /// bits.
     pub(super) fn scrub(&mut self) -> u64 {
         self.cache.heal();
         self.durable.heal()
     }
 
-    /// Returns the number of the newest journal entry, for a later call of [`Self::settle`].
+    /// Returns the sequence number of the most recent disk operation. To complete all fsyncs that
+    /// have been requested so far, pass the returned sequence number to [`Self::settle`].
     pub(super) fn mark(&self) -> u64 {
         self.numbers
     }
 
-    /// Completes all fsyncs in the journal up to the entry with the number `mark`.
+    /// Completes every pending fsync whose sequence number is at most `mark`.
     pub(super) fn settle(&mut self, mark: u64, now: Duration) {
         let end = self.journal.partition_point(|entry| entry.number <= mark);
         if end == 0 {
@@ -369,8 +377,8 @@ impl Platter {
         self.journal.extend(rest);
     }
 
-    /// Empties the journal, and makes all changes durable that an fsync covers. Returns the changes
-    /// that no fsync covers.
+    /// Processes and removes all of the disk's pending operations. Every change that is covered by
+    /// an fsync becomes durable. Returns the remaining changes, which have not been fsynced.
     fn settle_all(&mut self, now: Duration) -> Vec<Entry> {
         let mut synced: BTreeMap<Inode, usize> = BTreeMap::new();
         let mut folder = 0;
@@ -405,12 +413,16 @@ impl Platter {
         open
     }
 
-    /// Cuts the power of the disk. All changes after a random position in the journal are lost.
+    /// Simulates a power cut. The power fails at a random point in the sequence of pending disk
+    /// operations, and all operations after that point are lost.
     pub(super) fn power_cut(&mut self, now: Duration, dice: &mut Dice) {
         let all = self.journal.len();
         let anywhere = dice.index(all + 1);
-        // In about half of all cases, the power is cut at the beginning or the end of the journal,
-        // because most bugs appear there.
+        // Choose how many of the pending operations the disk processes before the power fails. In
+        // 25% of power cuts, the disk processes none of the pending operations, and in another 25%
+        // it processes them all. In the remaining 50%, the number of processed operations is
+        // random. The simulator often chooses none or all of the operations, because these two
+        // cases reveal the most bugs.
         let cut = match dice.below(4) {
             0 => 0,
             1 => all,
@@ -432,8 +444,9 @@ impl Platter {
                 Op::Write(write) => self.suffer(now, write, Fate::of(fate), dice),
                 Op::SetLen { .. } if fate % 2 == 1 => self.apply(now, &entry.op),
                 Op::Link { .. } | Op::Rename { .. } | Op::Unlink { .. } => {
-                    // A journaling file system stores changes of file names in order. A power cut
-                    // can therefore lose only the newest changes of names.
+                    // A journaling file system persists directory operations (create, rename,
+                    // unlink) in order. If a power cut loses one directory operation, all later
+                    // directory operations are therefore lost too.
                     folder_intact &= fate % 2 == 1;
                     if folder_intact {
                         self.apply(now, &entry.op);
@@ -447,7 +460,8 @@ impl Platter {
         self.cache.become_like(&self.durable);
     }
 
-    /// Makes a write durable completely, in part or not at all, as `fate` says.
+    /// Simulates the effect of a power cut or a failed fsync on a pending write. The `fate`
+    /// argument specifies whether the write is stored completely, torn or lost.
     fn suffer(&mut self, now: Duration, write: &Write, fate: Fate, dice: &mut Dice) {
         match fate {
             Fate::Lost => self.tally.lost += 1,
@@ -456,7 +470,7 @@ impl Platter {
         }
     }
 
-    /// Decides at random for each sector of a write whether this sector becomes durable.
+    /// Simulates a torn write: each sector of the write becomes durable or is lost, at random.
     fn tear(&mut self, now: Duration, write: &Write, dice: &mut Dice) {
         let mut start = 0;
         let mut kept = 0;
@@ -482,15 +496,17 @@ impl Platter {
         self.tally.misdirected += u64::from(write.astray.is_some());
     }
 
-    /// Makes a part of a write durable. If a fault misdirects the write, the part is stored at the
-    /// wrong offset.
+    /// Copies a range of bytes from a pending write to the durable contents of the disk. If an
+    /// injected fault has redirected the write, the bytes go to the offset `write.astray` instead
+    /// of `write.offset`.
     fn land(&mut self, now: Duration, write: &Write, part: Range<usize>) {
         let place = write.lands_at() + part.start as u64;
         let mut bytes = &write.bytes[part];
         let content = self.durable.file(write.file);
         if write.astray.is_some() {
-            // A misdirected write makes its file as long as the correct write would make it.
-            // Misplaced bytes beyond the end of the file are dropped.
+            // A misdirected write extends the file by as much as a correct write would have. Any
+            // bytes of a misdirected write that would land beyond the end of the file are
+            // discarded.
             content.grow_to(index(write.offset) + write.bytes.len());
             let room = content.bytes().len().saturating_sub(index(place));
             bytes = &bytes[..bytes.len().min(room)];
@@ -500,7 +516,8 @@ impl Platter {
     }
 }
 
-/// Applies a change of file names to one version of the disk.
+/// Applies a directory operation (create, rename or unlink) to either the cached or the durable
+/// contents of the disk.
 fn name(surface: &mut Surface, op: &Op) {
     match op {
         Op::Link { name, file } => surface.link(name, *file),

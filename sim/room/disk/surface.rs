@@ -1,8 +1,9 @@
-//! The files of a simulated disk and their names. The simulator stores two versions of all files:
-//! the version that the machine reads, and the version that a power cut would leave.
+//! The contents and names of the files on a simulated disk. The simulator stores two versions of
+//! every file: the cached version that the machine reads, and the durable version that survives a
+//! power cut.
 //!
-//! Bit rot is a simulated fault that flips bits in files. The simulator remembers each flipped bit,
-//! so that it can count and repair these bits.
+//! Bit rot is a simulated fault that flips bits in files. The simulator records every flipped bit,
+//! so that it can count and repair the damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,7 +11,7 @@ use std::ops::Range;
 /// Identifies a file on the simulated disk, even after the file was renamed.
 pub(super) type Inode = u64;
 
-/// Converts an offset in a file into an index into the file's bytes.
+/// Converts a file offset from `u64` to `usize`.
 pub(super) fn index(offset: u64) -> usize {
     usize::try_from(offset).expect("a simulated file fits into memory")
 }
@@ -19,7 +20,7 @@ pub(super) fn index(offset: u64) -> usize {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     bytes: Vec<u8>,
-    /// The bytes that bit rot has changed. The key is the position of a byte in the file, and the
+    /// The corrupted bytes in this file. The key is the position of a byte in the file, and the
     /// value is a mask of its flipped bits.
     rot: BTreeMap<usize, u8>,
 }
@@ -40,8 +41,8 @@ impl Content {
         }
     }
 
-    /// Writes bytes at the position `start`, and makes the file longer if necessary. The written
-    /// bytes replace all flipped bits at their position.
+    /// Writes bytes at the position `start`, and makes the file longer if necessary. Overwriting a
+    /// corrupted byte also removes the record of its corruption.
     pub(super) fn write(&mut self, start: usize, bytes: &[u8]) {
         let end = start + bytes.len();
         self.grow_to(end);
@@ -51,8 +52,8 @@ impl Content {
         }
     }
 
-    /// Flips one bit of the file. Returns `false` if the file is too short or if this bit is
-    /// flipped already.
+    /// Flips one bit of the file. Returns `false` if the file is too short or the bit has already
+    /// been flipped.
     pub(super) fn turn(&mut self, place: usize, mask: u8) -> bool {
         let Some(byte) = self.bytes.get_mut(place) else { return false };
         let turned = self.rot.entry(place).or_default();
@@ -83,7 +84,8 @@ impl Content {
     }
 }
 
-/// All files of a simulated disk with their names, in one of the two versions.
+/// The names and contents of all files on a simulated disk. Each disk keeps two instances of this
+/// struct: one for the page cache and one for the durable data.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Surface {
     pub(super) files: BTreeMap<Inode, Content>,
@@ -106,14 +108,15 @@ impl Surface {
         }
     }
 
-    /// Deletes all files that have no name.
+    /// Frees the contents of all files that are no longer linked in the directory.
     pub(super) fn sweep(&mut self) {
         let named: BTreeSet<Inode> = self.names.values().copied().collect();
         self.files.retain(|file, _| named.contains(file));
     }
 
-    /// Replaces all files and names by copies from `other`. Every power cut copies all files, so
-    /// the function saves time by reusing allocated memory.
+    /// Replaces all file contents and directory entries with copies of those in `other`. Every
+    /// simulated power cut calls this function to reset the page cache. The function reuses
+    /// existing allocations for speed.
     pub(super) fn become_like(&mut self, other: &Self) {
         self.files.retain(|file, _| other.files.contains_key(file));
         for (&file, content) in &other.files {
@@ -129,8 +132,9 @@ impl Surface {
         self.files.values_mut().map(Content::heal).sum()
     }
 
-    /// Returns a copy of all files that have a name. The copy contains flipped bits as ordinary
-    /// data, so no repair can find them later.
+    /// Returns a copy of all files that are still linked in the directory. Bits that were flipped
+    /// by bit rot stay flipped in the copy. The copy does not record where bit rot has corrupted
+    /// the data, so `heal` cannot repair the copied files.
     pub(super) fn copy(&self) -> Self {
         let mut copy = self.clone();
         copy.sweep();
@@ -138,7 +142,8 @@ impl Surface {
         copy
     }
 
-    /// Returns a copy of all files, and adds `above` to the number of each file.
+    /// Copies all files and gives each copy a new inode number. Each inode number is increased by
+    /// the same offset (`above`).
     pub(super) fn renumbered(&self, above: Inode) -> Self {
         let files = self.files.iter().map(|(file, content)| (above + file, content.clone()));
         let names = self.names.iter().map(|(name, file)| (name.clone(), above + file));

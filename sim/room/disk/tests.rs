@@ -1,7 +1,9 @@
-//! Tests fsyncs on the simulated disk, and the database redb on this disk. No power cut loses a
-//! batch that was acknowledged after its fsync. If the batches are acknowledged before their fsync,
-//! some power cuts lose acknowledged batches. The simulator can therefore find nodes that
-//! acknowledge their writes too early.
+//! Tests fsync on the simulated disk, and runs a redb database on that disk. A power cut must never
+//! lose a batch that was acknowledged after its fsync. One test deliberately acknowledges each
+//! batch too early, before its fsync. Because the acknowledgements are premature, that test expects
+//! a power cut to lose some acknowledged batches. Losing those batches proves that the simulated
+//! disk really discards unsynced data. The simulator can therefore detect a node that acknowledges
+//! writes too early.
 
 use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition};
 
@@ -36,8 +38,9 @@ fn stored(database: &redb::Database) -> Vec<u64> {
     table.iter().unwrap().map(|row| row.unwrap().0.value()).collect()
 }
 
-/// Commits rows to a database until the power is cut, and opens the database again. Returns the
-/// number of the last acknowledged commit, and the rows that have survived.
+/// Commits rows to a database until the power is cut, then reopens the database. Returns a pair.
+/// The first element is the sequence number of the last commit that was reported as successful. The
+/// second element lists the keys found in the reopened database.
 fn power_cut_under_load(seed: u64, wait_for_fsync: bool) -> (u64, Vec<u64>) {
     machine_room(seed).block_on(async move {
         let disk = Disk::new(Seed(seed), "n1", Speed::default());

@@ -1,6 +1,6 @@
-//! The packets on their way through the simulated network, and the network's timers. Packets and
-//! timers are sorted by their due time. With the same due time, they keep the order in which they
-//! were added.
+//! Implements the simulated network's event queue, which holds in-flight packets and pending
+//! timers. Packets and timers are sorted by their due time. Packets and timers that are due at the
+//! same time are processed in insertion order.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,7 +17,7 @@ use super::tcp_end::{Segment, Side};
 pub(super) struct Datagram {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
-    /// How often the link had been cut when the datagram was sent.
+    /// The value of the link's disconnection counter at the time of sending.
     pub(super) cuts: u64,
     pub(super) source: SocketAddr,
     /// The multicast group to which the datagram was sent, if any.
@@ -32,8 +32,9 @@ pub(super) enum Flight {
     Datagram(Datagram),
     Segment(Segment),
     Retry(Segment),
-    /// One end of a connection has waited too long for the other end. If `opening` is true, the
-    /// timeout applies only to an unanswered connection request.
+    /// A TCP timeout: one end of a connection has waited too long for its peer. The `opening` flag
+    /// is true if the timeout applies to establishing the connection. A connect timeout is ignored
+    /// if the connection has already been established when the timer fires.
     GiveUp {
         connection: u64,
         side: Side,
@@ -41,8 +42,8 @@ pub(super) enum Flight {
     },
 }
 
-/// All packets and timers that are not due yet. The heap sorts only small indexes, because it would
-/// be slow to move whole packets.
+/// All packets and timers that are not due yet. The priority queue stores indexes into the `places`
+/// vector, because reordering whole packets would be slow.
 #[derive(Debug, Default)]
 pub(super) struct Flights {
     due: BinaryHeap<Reverse<(Duration, u64, usize)>>,

@@ -1,35 +1,37 @@
 //! A link carries packets from one simulated host to another, in one direction. For each packet,
-//! the link decides at random whether it is lost, duplicated or damaged, and how long it takes.
+//! the link randomly decides the latency, and whether the packet is lost, duplicated or corrupted.
 //!
-//! Each link has its own random generator, and uses the same number of random values for each
-//! packet. If one property of a link changes, the random effects of its other properties therefore
-//! stay the same.
+//! Each link has its own random number generator, and consumes a fixed number of random values per
+//! packet, regardless of the link's settings. Changing one setting, such as the loss rate, thus
+//! does not change the random values that are drawn for other settings, such as latency.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use crate::dice::Dice;
 
-/// The quality of a network link. The default values describe a quiet local network.
+/// The quality of a network link. The default values describe a fast local network without packet
+/// loss.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Quality {
-    /// Shortest and longest time that a packet takes to cross the link. With a wide range, a
-    /// datagram can overtake an earlier one.
+    /// Shortest and longest time that a packet takes to cross the link. If the latency varies
+    /// widely, datagrams can arrive out of order.
     pub latency: Range<Duration>,
-    /// Share of packets that the link loses, 0 to 1. Streams send lost packets again.
+    /// Fraction of packets that are lost, from 0 to 1. TCP connections retransmit lost packets.
     pub loss: f64,
-    /// Share of datagrams that arrive twice, 0 to 1. The second copy has its own latency.
+    /// Fraction of datagrams that arrive twice, from 0 to 1. The latency of a duplicate is chosen
+    /// independently of the original datagram's latency.
     pub duplicate: f64,
-    /// Share of packets in which the link flips a bit, 0 to 1. Streams notice damaged packets and
-    /// send them again.
+    /// Fraction of packets in which a bit is flipped, from 0 to 1. A TCP connection treats a
+    /// corrupted packet as lost, and sends the original data again.
     pub corrupt: f64,
     /// Bandwidth in bytes per second; `None` means unlimited.
     pub bandwidth: Option<u64>,
-    /// Maximum number of datagrams that can be on the link at the same time. The link loses any
-    /// further datagrams.
+    /// Maximum number of datagrams in flight on the link. Datagrams that exceed the in-flight limit
+    /// are dropped.
     pub in_flight: usize,
-    /// Size of the largest datagram that can pass the link, in bytes. The link loses larger
-    /// datagrams.
+    /// Size of the largest datagram that the link can carry, in bytes. Datagrams that exceed the
+    /// MTU are dropped.
     pub mtu: usize,
 }
 
@@ -55,11 +57,11 @@ impl Quality {
     }
 }
 
-/// What a link does with one packet.
+/// The outcome of sending one packet over a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Fate {
-    /// Virtual arrival times of the packet and of its duplicate; `None` for a copy that never
-    /// arrives.
+    /// The simulated arrival times of the packet and of its duplicate, if the link creates one.
+    /// `None` means that nothing arrives.
     pub(super) arrivals: [Option<Duration>; 2],
     /// Index of the bit that the link flips in the packet; `None` if the packet stays intact.
     pub(super) flipped: Option<u64>,
@@ -68,19 +70,20 @@ pub(super) struct Fate {
 /// The state of one network link.
 #[derive(Debug)]
 pub(super) struct Link {
-    /// Quality of the link while no disturbance is active.
+    /// The link's latency, loss rate and other properties when no network fault is active.
     pub(super) base: Quality,
-    /// Present quality of the link, including the effects of all active disturbances.
+    /// The link's current latency, loss rate and other properties, after all active network faults
+    /// have been applied.
     pub(super) quality: Quality,
-    /// Number of cuts that were not undone yet. While this number is above 0, no packet passes the
-    /// link.
+    /// Number of injected faults that are currently keeping this link down. While this count is
+    /// above zero, the link drops all packets.
     unmended: u32,
-    /// Whether the link loses all segments of streams.
+    /// Whether the link drops all TCP segments.
     pub(super) stalled: bool,
-    /// How often the link has been cut so far. Each cut destroys the packets on the link, even if
-    /// the cut is undone soon.
+    /// How many times the link has been disconnected so far. Disconnecting a link drops the packets
+    /// in flight, even if the link is restored immediately.
     pub(super) cuts: u64,
-    /// Number of datagrams that are on the link at present.
+    /// Number of datagrams currently in flight on the link.
     pub(super) in_flight: usize,
     dice: Dice,
     busy_until: Duration,
@@ -100,8 +103,9 @@ impl Link {
         }
     }
 
-    /// Changes the quality of the link for packets that are sent from now on. After a change of the
-    /// bandwidth, new packets do not wait for earlier packets.
+    /// Changes the quality of the link for packets that are sent from now on. A bandwidth change
+    /// also resets the link's send queue, so that a backlog from the old bandwidth does not delay
+    /// new packets.
     pub(super) fn become_like(&mut self, quality: Quality) {
         if quality.bandwidth != self.quality.bandwidth {
             self.busy_until = Duration::ZERO;
@@ -133,19 +137,20 @@ impl Link {
         }
     }
 
-    /// Cuts the link. If the link is already cut, this call adds one more cut.
+    /// Disconnects the link. Calls can be nested, so several overlapping faults can disconnect the
+    /// same link.
     pub(super) fn cut(&mut self) {
         self.unmended += 1;
         self.cuts += 1;
     }
 
-    /// Undoes one cut of the link. A link that was cut several times works again only after every
-    /// cut was undone.
+    /// Reverses one earlier call to `cut`. The link stays down until `mend` has been called as many
+    /// times as `cut`.
     pub(super) fn mend(&mut self) {
         self.unmended = self.unmended.saturating_sub(1);
     }
 
-    /// Returns whether the link is cut, so that no packet passes.
+    /// Returns whether the link is down, and thus drops all packets.
     pub(super) fn is_cut(&self) -> bool {
         self.unmended > 0
     }

@@ -2,12 +2,12 @@
 //!
 //! A simulated host is a madsim node with an address. Two hosts are connected by two links, one in
 //! each direction. Each link has its own latency, loss, duplication, corruption, bandwidth and
-//! random generator. Each link can be cut separately, and a cut destroys the packets that are still
-//! on the link. A [`Noise`] makes links worse for a limited time. A datagram ([`UdpSocket`]) is
-//! sent to one host or to a multicast group. Streams use [`TcpListener`] and [`TcpStream`]. All
-//! sockets of a host close when the host dies. One task delivers all packets in the order of their
-//! arrival times. Packets with the same arrival time are delivered in the order in which they were
-//! sent.
+//! random generator. Each link can be disconnected separately, which drops the packets in flight on
+//! it. A [`Noise`] temporarily degrades links, for example by adding packet loss or latency. A
+//! datagram ([`UdpSocket`]) is sent to one host or to a multicast group. TCP is simulated by
+//! [`TcpListener`] and [`TcpStream`]. All sockets of a host close when the host dies. One task
+//! delivers all packets in the order of their arrival times. Packets with the same arrival time are
+//! delivered in the order in which they were sent.
 //!
 //! The simulated network uses neither madsim's random numbers nor madsim's own network.
 
@@ -50,43 +50,47 @@ use tap::Taps;
 /// Largest payload of a UDP datagram over IPv4, in bytes.
 pub const DATAGRAM_LEN_MAX: usize = 65_507;
 
-/// First port number for a socket that asks for port 0, which means any free port.
+/// The first ephemeral port, used for sockets that bind to port 0 (meaning any free port).
 const PORT_EPHEMERAL_MIN: u16 = 49_152;
 
-/// What the other hosts notice when a simulated host dies.
+/// The way in which a simulated host dies, which determines whether other hosts notice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Death {
-    /// The host loses power. The other hosts receive no message about this, so their streams to the
-    /// dead host stay half-open.
+    /// The host loses power. The other hosts are not notified, so their TCP connections to the dead
+    /// host stay half-open.
     #[default]
     Power,
-    /// The process is killed, but the kernel still runs and resets the streams to other hosts.
+    /// The process is killed, but the kernel keeps running and resets the process's TCP
+    /// connections.
     Process,
 }
 
-/// What the simulated network has done since the start of the run, as counts of packets.
+/// Packet statistics of the simulated network since the beginning of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Datagrams that hosts have sent. A datagram to a multicast group counts once.
+    /// Number of datagrams that hosts have sent. A multicast datagram is counted as one datagram,
+    /// however many hosts receive it.
     pub sent: u64,
-    /// Datagrams that have reached the queue of a socket.
+    /// Number of datagrams that have reached a socket's receive queue.
     pub delivered: u64,
-    /// Datagrams that a link has lost at random, because of a cut, because of their size, or
-    /// because the link was full.
+    /// Number of datagrams that were lost in transit. A link drops a datagram if the link is down,
+    /// the datagram exceeds the MTU, or too many datagrams are in flight. The count also includes
+    /// datagrams that were dropped by random packet loss.
     pub lost: u64,
-    /// Datagrams that a link has duplicated.
+    /// Number of datagrams that were duplicated in transit.
     pub duplicated: u64,
-    /// Datagrams in which a link has flipped a bit.
+    /// Number of datagrams that were corrupted in transit by a flipped bit.
     pub corrupted: u64,
-    /// Datagrams that were lost because the queue of the receiving socket was full.
+    /// Number of datagrams that were dropped because the socket's receive queue was full.
     pub overflowed: u64,
-    /// Datagrams to a port, host or multicast group for which no socket exists.
+    /// Number of datagrams that were sent to a port, host or multicast group on which no socket was
+    /// listening.
     pub unclaimed: u64,
-    /// Stream segments that have reached their host.
+    /// Number of TCP segments that have arrived at the destination host.
     pub segments: u64,
-    /// Stream segments that had to be sent again.
+    /// Number of TCP segments that had to be retransmitted.
     pub resent: u64,
-    /// Number of connection ends that have failed because of a reset or a timeout.
+    /// Number of TCP endpoints that have failed because of a reset or a timeout.
     pub reset: u64,
 }
 
@@ -99,7 +103,7 @@ struct Host {
     death: Death,
 }
 
-/// The whole state of the simulated network, which one lock protects.
+/// The entire state of the simulated network, protected by a single lock.
 #[derive(Default)]
 struct Inner {
     hosts: BTreeMap<NodeId, Host>,
@@ -120,7 +124,7 @@ struct Inner {
 }
 
 impl Inner {
-    /// Returns a new number that no other socket or connection of the run has.
+    /// Returns a new ID that is unique among all sockets and connections of the run.
     fn number(&mut self) -> u64 {
         self.numbers += 1;
         self.numbers
@@ -137,7 +141,8 @@ impl Inner {
         })
     }
 
-    /// Recalculates the quality of every link from its basic quality and the active disturbances.
+    /// Recalculates the latency, loss rate and other properties of every link, taking the active
+    /// network faults into account.
     fn weather(&mut self) {
         for (&ends, link) in &mut self.links {
             link.become_like(self.noises.over(ends, &link.base));
@@ -152,7 +157,8 @@ impl Inner {
         }
     }
 
-    /// Returns the host that `node` reaches under this address.
+    /// Returns the simulated host that has the given IP address. For a loopback or unspecified
+    /// address, the result is the `node` argument.
     fn resolve(&self, node: NodeId, address: IpAddr) -> Option<NodeId> {
         if address.is_loopback() || address.is_unspecified() {
             return Some(node);
@@ -164,7 +170,8 @@ impl Inner {
         self.hosts.get_mut(&node).ok_or_else(|| io::ErrorKind::NetworkDown.into())
     }
 
-    /// Chooses the address and the port at which other hosts see a new socket of `node`.
+    /// Picks the IP address and port for a new socket on `node`. Returns the socket's address as
+    /// seen by other hosts.
     fn claim(
         &mut self,
         node: NodeId,
@@ -239,8 +246,8 @@ impl Net {
         simulator()
     }
 
-    /// Starts the task that delivers all packets. Call this function once, in the future that is
-    /// passed to `block_on`.
+    /// Starts the task that delivers all packets. Call this function exactly once, inside the
+    /// future that is passed to `block_on`.
     pub fn start() -> Arc<Self> {
         let net = Self::current();
         madsim::task::spawn(Driver { net: Arc::clone(&net), armed: BinaryHeap::new() });
@@ -251,7 +258,7 @@ impl Net {
         self.time.elapsed()
     }
 
-    /// Gives a simulated host its address.
+    /// Assigns an IP address to a simulated host.
     pub fn attach(&self, node: NodeId, address: IpAddr) {
         let mut inner = held(&self.inner);
         let host =
@@ -261,19 +268,20 @@ impl Net {
         assert!(before.is_none_or(|other| other == node), "{address} belongs to two hosts");
     }
 
-    /// Makes a host reachable at one more address, until a call of [`Self::give_back`].
+    /// Makes a host reachable at an additional address, until [`Self::give_back`] is called.
     pub fn lend(&self, node: NodeId, address: IpAddr) {
         let before = held(&self.inner).addresses.insert(address, node);
         assert!(before.is_none_or(|other| other == node), "{address} belongs to two hosts");
     }
 
-    /// Undoes a call of [`Self::lend`]. No host is then reachable at this address.
+    /// Removes the additional IP address that [`Self::lend`] assigned to a host. Afterwards, no
+    /// host is reachable at that address.
     pub fn give_back(&self, address: IpAddr) {
         held(&self.inner).addresses.remove(&address);
     }
 
-    /// Sets the quality of all links that were not changed by [`Self::change_link`]. Disturbances
-    /// of the type [`Noise`] still make these links worse.
+    /// Sets the quality of all links that were not changed by [`Self::change_link`]. Any active
+    /// [`Noise`] is applied on top of the new quality.
     pub fn set_quality(&self, quality: Quality) {
         let mut inner = held(&self.inner);
         let before = std::mem::replace(&mut inner.quality, quality.clone());
@@ -297,9 +305,10 @@ impl Net {
         }
     }
 
-    /// Starts a disturbance that makes links worse until [`Self::lift`] ends it. The disturbance
-    /// also affects hosts that are attached later. Several disturbances can affect one link at the
-    /// same time.
+    /// Degrades the network as described by `noise`, for example by adding packet loss. The effect
+    /// lasts until it is removed with [`Self::lift`]. Hosts that join the network after this call
+    /// are affected too. This method can be called several times to apply several faults to the
+    /// same link.
     pub fn lay(&self, noise: Noise) -> NoiseId {
         let mut inner = held(&self.inner);
         let id = inner.noises.lay(noise);
@@ -307,8 +316,9 @@ impl Net {
         id
     }
 
-    /// Ends a disturbance that [`Self::lay`] has started. All other disturbances continue. Packets
-    /// that were already sent stay as they are.
+    /// Removes a network fault, such as packet loss or latency, that was injected with
+    /// [`Self::lay`]. All other network faults stay in effect. Packets that are already in flight
+    /// are not affected.
     pub fn lift(&self, noise: NoiseId) {
         let mut inner = held(&self.inner);
         if inner.noises.lift(noise).is_some() {
@@ -316,71 +326,76 @@ impl Net {
         }
     }
 
-    /// Cuts the link from one host to another, which destroys the packets that are still on the
-    /// link. A link can be cut several times. The link works again only after [`Self::mend`] has
-    /// undone each cut.
+    /// Disconnects the link from one host to another, and drops the packets in flight on that link.
+    /// Calls can be nested, so several overlapping faults can disconnect the same link. The link
+    /// stays down until every call to `cut` has been matched by a call to [`Self::mend`].
     pub fn cut(&self, from: NodeId, to: NodeId) {
         held(&self.inner).link(from, to).cut();
     }
 
-    /// Undoes one cut that [`Self::cut`] has made.
+    /// Reconnects a link that [`Self::cut`] disconnected, unless another fault is still keeping the
+    /// link down.
     pub fn mend(&self, from: NodeId, to: NodeId) {
         held(&self.inner).link(from, to).mend();
     }
 
-    /// Returns whether the link from one host to another is cut.
+    /// Returns whether the link from one host to another is down.
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         held(&self.inner).links.get(&(from, to)).is_some_and(Link::is_cut)
     }
 
-    /// Sets what other hosts notice at the next death of this host. Without this call, the host
-    /// dies like a machine without power ([`Death::Power`]).
+    /// Chooses whether this host's next crash simulates a power failure or a killed process. A
+    /// killed process has its TCP connections reset, whereas a power failure leaves them half-open.
+    /// By default, a crash looks like a power failure ([`Death::Power`]).
     pub fn announce_death(&self, node: NodeId, death: Death) {
         if let Some(host) = held(&self.inner).hosts.get_mut(&node) {
             host.death = death;
         }
     }
 
-    /// Resets every stream between a host and other hosts, and returns the number of reset streams.
-    /// A real NAT or firewall does the same after it has lost its table of connections. Both ends
-    /// of a stream notice the reset immediately, even if the links between their hosts are cut.
+    /// Resets every TCP connection between `node` and other hosts, and returns the number of
+    /// affected connections. The reset simulates a NAT or firewall that has lost its connection
+    /// table. Both ends of a connection notice the reset immediately, even if the links between the
+    /// two hosts are down.
     pub fn reset_streams(&self, node: NodeId) -> usize {
         held(&self.inner).reset_streams(node)
     }
 
-    /// Makes the link from one host to another lose all segments of streams, including those that
-    /// are still on the link. The sender never repeats a segment that was lost on a stalled link.
-    /// The sender can still write until its window is full. A connection that has lost a segment
-    /// times out later, even after a call of [`Self::unstall`].
+    /// Stalls the link from one host to another: the link drops all TCP segments, including those
+    /// already in flight. TCP segments that are dropped by this fault are never retransmitted. The
+    /// sender can keep writing until its TCP window is full. If a stalled link drops a TCP segment,
+    /// the affected connection eventually times out. Calling [`Self::unstall`] does not prevent the
+    /// timeout, because the dropped segment never arrives.
     pub fn stall(&self, from: NodeId, to: NodeId) {
         held(&self.inner).link(from, to).stalled = true;
     }
 
-    /// Lets new segments of streams pass again after a call of [`Self::stall`]. A stream that has
-    /// lost a segment does not recover.
+    /// Undoes [`Self::stall`], so that the link carries new TCP segments again. The simulator
+    /// deliberately never retransmits the TCP segments that a stalled link has dropped. A
+    /// connection that is missing such a segment therefore does not recover.
     pub fn unstall(&self, from: NodeId, to: NodeId) {
         held(&self.inner).link(from, to).stalled = false;
     }
 
-    /// Calls the function `tap` for each datagram that leaves its host, even if the receiver is the
-    /// same host. A datagram to a multicast group causes only one call.
+    /// Registers the callback `tap`, which is invoked for every datagram that a host sends, even to
+    /// itself. A multicast datagram invokes the callback only once, however many hosts receive it.
     pub fn set_tap(&self, tap: Tap) {
         held(&self.inner).taps.sent = Some(tap);
     }
 
-    /// Calls the function `tap` for each datagram that reaches the queue of a socket.
+    /// Registers the callback `tap`, which is invoked for every datagram that reaches a socket's
+    /// receive queue.
     pub fn set_delivery_tap(&self, tap: DeliveryTap) {
         held(&self.inner).taps.delivered = Some(tap);
     }
 
-    /// Calls the function `tap` with the bytes of each stream when they leave their host. The
-    /// function gets each byte once and in the right order, even if the network sends a segment
-    /// several times.
+    /// Registers the callback `tap`, which is invoked with all TCP data that any host sends. The
+    /// callback receives each byte exactly once and in order, even if a segment is retransmitted.
     pub fn set_stream_tap(&self, tap: Tap) {
         held(&self.inner).taps.streamed = Some(tap);
     }
 
-    /// Returns what the network has done since the start of the run.
+    /// Returns the network's packet statistics since the beginning of the run.
     pub fn counts(&self) -> Counts {
         held(&self.inner).counts
     }
@@ -402,8 +417,9 @@ impl Net {
 /// The task that delivers all packets of the simulated network.
 struct Driver {
     net: Arc<Net>,
-    /// The virtual times at which timers will wake this task. Timers cannot be cancelled. If a new
-    /// packet is due before the next timer, the task sets one more timer.
+    /// The virtual times at which timers will wake this task. The simulator's timers cannot be
+    /// cancelled, so several of them might be pending at once. If the next packet is due earlier
+    /// than all pending timers, the task sets a new timer for that packet.
     armed: BinaryHeap<Reverse<Duration>>,
 }
 

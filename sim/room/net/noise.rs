@@ -1,9 +1,10 @@
-//! A noise is a temporary disturbance of the simulated network. While a noise lasts, it makes links
-//! worse.
+//! Simulates temporary network disturbances, such as extra packet loss or latency. The type `Noise`
+//! describes a network disturbance and the links that it affects.
 //!
-//! Each link has a basic quality, which every active noise makes worse. Several noises can
-//! therefore affect a link at the same time, and can end in any order. A noise never makes a link
-//! better. A noise does not change how many random values are used for a packet.
+//! Each link has a base latency, loss rate and so on. Every active `Noise` is applied on top of
+//! these base values. Several `Noise` values can affect one link at the same time, and can be
+//! removed in any order. A `Noise` can only make a link worse, never better. The simulator draws
+//! the same number of random values for each packet, whether or not a `Noise` affects the link.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,31 +14,34 @@ use madsim::task::NodeId;
 
 use super::link::Quality;
 
-/// Maximum number of noises that can disturb the network at the same time.
+/// Maximum number of network disturbances that can be active at the same time.
 const NOISES_MAX: usize = 1_000;
 
-/// A temporary disturbance that makes network links worse. The default value applies to all links,
-/// but does not change them.
+/// A temporary disturbance that degrades network links. `Noise::default()` applies to all links,
+/// but changes nothing.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Noise {
-    /// The sending host of the disturbed links; `None` stands for all hosts.
+    /// If set, the disturbance affects only packets from the given host.
     pub from: Option<NodeId>,
-    /// The receiving host of the disturbed links; `None` stands for all hosts. The link from a host
-    /// to itself is never disturbed.
+    /// If set, the disturbance affects only packets to the given host. A host's loopback link is
+    /// never affected.
     pub to: Option<NodeId>,
-    /// Minimum share of packets that a disturbed link loses, 0 to 1.
+    /// The probability that a packet is lost, from 0 to 1. A link that already has a higher loss
+    /// rate keeps that rate.
     pub loss: Option<f64>,
-    /// Minimum share of datagrams that a disturbed link delivers twice, 0 to 1.
+    /// The probability that a datagram is duplicated, from 0 to 1. A link that already has a higher
+    /// duplication rate keeps that rate.
     pub duplicate: Option<f64>,
-    /// Minimum share of packets in which a disturbed link flips a bit, 0 to 1.
+    /// The probability that a bit in a packet is flipped, from 0 to 1. A link that already has a
+    /// higher corruption rate keeps that rate.
     pub corrupt: Option<f64>,
-    /// Additional latency of a disturbed link. The start of this range is added to the lowest
-    /// latency of the link, and the end to the highest latency.
+    /// Extra latency on the affected links, given as a minimum and a maximum. The two values are
+    /// added to the link's own minimum and maximum latency, respectively.
     pub latency: Option<Range<Duration>>,
-    /// Maximum bandwidth of a disturbed link, in bytes per second.
+    /// Limits the bandwidth of the affected links, in bytes per second.
     pub bandwidth: Option<u64>,
-    /// Size of the largest datagram that can pass a disturbed link, in bytes. If the link itself
-    /// has a lower limit, the lower limit applies.
+    /// Limits the size of datagrams on the affected links, in bytes. If a link's own MTU is lower,
+    /// that MTU applies instead.
     pub mtu: Option<usize>,
 }
 
@@ -66,11 +70,12 @@ impl Noise {
     }
 }
 
-/// Identifies an active disturbance, so that [`super::Net::lift`] can end it.
+/// Identifies an active network disturbance. Pass this ID to [`super::Net::lift`] to remove the
+/// disturbance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NoiseId(u64);
 
-/// All disturbances that are active at present.
+/// All currently active network disturbances.
 #[derive(Debug, Default)]
 pub(super) struct Noises {
     laid: BTreeMap<NoiseId, Noise>,
@@ -90,7 +95,7 @@ impl Noises {
         self.laid.remove(&id)
     }
 
-    /// Returns the present quality of a link, including the effects of all active disturbances.
+    /// Returns the current quality of a link, including the effects of all active disturbances.
     pub(super) fn over(&self, link: (NodeId, NodeId), base: &Quality) -> Quality {
         let mut quality = base.clone();
         let lying = self.laid.values().filter(|noise| noise.lies_on(link));

@@ -1,15 +1,16 @@
-//! Functions that observe all traffic of the simulated network, called taps. A tap cannot change
-//! the traffic.
+//! Defines taps, which are callbacks that observe all traffic on the simulated network. The
+//! callbacks cannot modify the traffic.
 //!
-//! A tap runs while the network is locked, so it must not call the network.
+//! The callbacks run while the network's lock is held, so they must not call any method of `Net`.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use madsim::task::NodeId;
 
-/// What a tap gets when a host sends a datagram or bytes of a stream. A tap gets the data before
-/// the link can lose, duplicate or damage it.
+/// Data that a host has just sent over UDP or TCP. This struct is passed to the callbacks that
+/// observe network traffic. The callbacks see the data before the link can lose, duplicate or
+/// corrupt it.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent<'a> {
     /// Virtual time at which the data was sent.
@@ -20,12 +21,12 @@ pub struct Sent<'a> {
     pub from: SocketAddr,
     /// Address of the receiver or of a multicast group.
     pub to: SocketAddr,
-    /// Payload of the datagram, or bytes of the stream.
+    /// The UDP payload or the TCP data.
     pub payload: &'a [u8],
 }
 
-/// What a tap gets when a datagram reaches the queue of a socket. The link may have damaged the
-/// datagram.
+/// A datagram that has just reached a socket's receive queue. This struct is passed to the
+/// callbacks that observe network traffic. The datagram might have been corrupted in transit.
 #[derive(Clone, Copy, Debug)]
 pub struct Delivered<'a> {
     /// Virtual time at which the datagram was delivered.
@@ -40,21 +41,21 @@ pub struct Delivered<'a> {
     pub payload: &'a [u8],
 }
 
-/// A function that observes datagrams or stream bytes when they leave their host. The function must
-/// not call the network.
+/// A callback that observes the UDP datagrams or TCP data that hosts send. The callback must not
+/// call any method of `Net`.
 pub type Tap = Box<dyn FnMut(Sent<'_>) + Send>;
 
-/// A function that observes each datagram that reaches a socket. The function must not call the
-/// network.
+/// A callback that observes each datagram that reaches a socket. The callback must not call any
+/// method of `Net`.
 pub type DeliveryTap = Box<dyn FnMut(Delivered<'_>) + Send>;
 
-/// The functions that observe the traffic of the network.
+/// The callbacks that observe the network's traffic.
 #[derive(Default)]
 pub(super) struct Taps {
     /// Observes datagrams when a host sends them.
     pub(super) sent: Option<Tap>,
     /// Observes datagrams when they reach a socket.
     pub(super) delivered: Option<DeliveryTap>,
-    /// Observes the bytes of streams when a host sends them.
+    /// Observes TCP data when a host sends it.
     pub(super) streamed: Option<Tap>,
 }

@@ -1,4 +1,4 @@
-//! The simulated stream sockets: listening sockets, and connections with a receiving and a sending
+//! Simulated TCP sockets: listeners, and connections that can be split into a read half and a write
 //! half.
 
 use std::collections::VecDeque;
@@ -19,10 +19,10 @@ use super::tcp_end::{
 use super::{Inner, Net, Sent};
 use crate::runtime::held;
 
-/// Largest payload of one stream segment, in bytes.
+/// Largest payload of one TCP segment, in bytes.
 const SEGMENT_LEN_MAX: usize = 16 * 1024;
 
-/// A listening stream socket, which closes when its host dies.
+/// A simulated TCP listener. The listener closes when its host dies.
 #[derive(Debug)]
 pub struct TcpListener {
     net: Arc<Net>,
@@ -32,11 +32,12 @@ pub struct TcpListener {
 }
 
 impl TcpListener {
-    /// Opens a listening socket on the host whose task is running.
+    /// Opens a listening socket on the simulated host that is running the calling task.
     ///
-    /// * `address`: the port 0 stands for any free port. An unspecified IP address stands for the
-    ///   host's own address.
-    /// * Errors: `AddrInUse`, `AddrNotAvailable`, or `NetworkDown` if the host has no address.
+    /// * `address`: the local address. Port 0 selects any free port. An unspecified IP address
+    ///   stands for the host's own address.
+    /// * Errors: `AddrInUse` or `AddrNotAvailable`. If the host has no IP address, the error is
+    ///   `NetworkDown`.
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
         let (net, node) = (Net::current(), node());
         let mut inner = held(&net.inner);
@@ -49,14 +50,15 @@ impl TcpListener {
         Ok(Self { net, node, id, local })
     }
 
-    /// Returns the address of the socket, with the chosen port.
+    /// Returns the socket's local address. If the socket was bound to port 0, the result contains
+    /// the port that was actually assigned.
     pub fn local_addr(&self) -> SocketAddr {
         self.local
     }
 
     /// Waits for the next incoming connection. This function is cancel-safe.
     ///
-    /// Errors: `NotConnected` if the host has died.
+    /// Errors: returns `NotConnected` if this socket's simulated host has died.
     pub async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         poll_fn(|cx| {
             let mut inner = held(&self.net.inner);
@@ -93,7 +95,7 @@ impl Drop for TcpListener {
     }
 }
 
-/// One end of a stream connection. This end of the connection closes when its reader and its writer
+/// One end of a TCP connection. This end of the connection closes when its reader and its writer
 /// are both dropped.
 #[derive(Debug)]
 struct Owner {
@@ -181,13 +183,13 @@ impl Owner {
     }
 }
 
-/// An established stream connection.
+/// An established TCP connection.
 #[derive(Debug)]
 pub struct TcpStream(Arc<Owner>);
 
 impl TcpStream {
-    /// Connects to `address` from the host whose task is running. Waits until the other host has
-    /// accepted the connection.
+    /// Opens a TCP connection to `address`, from the simulated host that is running the calling
+    /// task. Waits until the other host has accepted the connection.
     ///
     /// Errors: `ConnectionRefused` if no socket listens on this port of the other host; `TimedOut`
     /// if no answer arrives within about 73 s; `HostUnreachable` if no host has this address.
@@ -198,8 +200,8 @@ impl TcpStream {
             let mut inner = held(&net.inner);
             let callee = inner.resolve(node, address.ip()).ok_or(io::ErrorKind::HostUnreachable)?;
             let own = SocketAddr::new(inner.host(node)?.address, 0);
-            // Several connections can have the same port on the connecting host, because each
-            // connection also has its own number.
+            // There is no need to check whether the local port is in use, because the simulator
+            // identifies connections by ID rather than by port.
             let caller = inner.claim(node, own, |_, _| false)?;
             let id = inner.number();
             let ends = [
@@ -225,7 +227,7 @@ impl TcpStream {
     }
 }
 
-/// The receiving half of a stream connection.
+/// The read half of a TCP connection.
 #[derive(Debug)]
 pub struct TcpReader(Arc<Owner>);
 
@@ -233,22 +235,24 @@ impl TcpReader {
     /// Waits for bytes from the other end, and returns at most `limit` bytes. An empty result means
     /// that the other end has finished sending. This function is cancel-safe.
     ///
-    /// Errors: `ConnectionReset`; `TimedOut` if data from this end never reached the other end.
+    /// Errors: returns `ConnectionReset` if the connection was reset. Returns `TimedOut` if data
+    /// sent on this socket never reached the peer.
     pub async fn read(&mut self, limit: usize) -> io::Result<Bytes> {
         assert!(limit > 0, "a read without room cannot tell the end from nothing");
         poll_fn(|cx| self.0.poll_read(cx, limit)).await
     }
 }
 
-/// The sending half of a stream connection.
+/// The write half of a TCP connection.
 #[derive(Debug)]
 pub struct TcpWriter(Arc<Owner>);
 
 impl TcpWriter {
-    /// Sends all of `bytes`. Waits while the window is full, because the other end does not read.
-    /// This function is not cancel-safe.
+    /// Sends all of `bytes`. If the peer reads too slowly and the TCP window fills up, this
+    /// function waits until there is room again. This function is not cancel-safe.
     ///
-    /// Errors: `ConnectionReset`, `TimedOut`, or `BrokenPipe` after a call of [`Self::shutdown`].
+    /// Errors: `ConnectionReset`; `TimedOut`; `BrokenPipe` if [`Self::shutdown`] has already been
+    /// called.
     pub async fn write_all(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
             let len = poll_fn(|cx| self.0.poll_write(cx, bytes)).await?;

@@ -1,11 +1,12 @@
-//! Simulates stream connections (TCP). Lost segments are sent again, so the receiver gets all bytes
-//! in order.
+//! Simulates TCP connections. Lost segments are retransmitted, so the receiver gets all bytes in
+//! order.
 //!
-//! A connection has two ends, and a pipe in each direction. The bytes of a pipe cross the link in
-//! numbered segments. After a loss, the sender repeats the segment with growing delays. When a pipe
-//! contains [`WINDOW`] unread bytes, the writer must wait. If a host loses power, its ends of
-//! connections send nothing more. The other host notices the power loss in two cases: the restarted
-//! host answers with a reset, or repeated segments get no answer.
+//! A connection consists of two endpoints and one byte stream (a `Pipe`) in each direction. Each
+//! byte stream is sent over the link as numbered segments. The sender retransmits a lost segment
+//! with exponential backoff. A writer blocks when the amount of data that the peer has not read yet
+//! reaches [`WINDOW`] bytes. If a host loses power, it stops sending on all of its connections. The
+//! peer only notices the power loss when the rebooted host responds with a reset, or when
+//! retransmissions time out.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -19,57 +20,58 @@ use madsim::task::NodeId;
 use super::flight::Flight;
 use super::{Death, Inner};
 
-/// How many unread bytes one direction of a connection can contain.
+/// The TCP window: the maximum number of unread bytes in one direction of a connection.
 pub(super) const WINDOW: usize = 64 * 1024;
-/// Maximum number of connections that wait until a listening socket accepts them. If the list is
-/// full, the connecting host tries again later.
+/// Maximum number of connections waiting to be accepted by a listening socket. If the backlog is
+/// full, the connecting host retries later.
 const BACKLOG_BOUND: usize = 128;
-/// Delay before a lost segment is sent again for the first time. The delay doubles with each
-/// further try, up to [`RESEND_MAX`].
+/// Delay before the first retransmission of a lost segment. The delay doubles with each
+/// retransmission, up to [`RESEND_MAX`].
 const RESEND_MIN: Duration = Duration::from_millis(200);
 const RESEND_MAX: Duration = Duration::from_secs(10);
-/// Maximum number of times that one segment is sent. If the last try gets lost too, the connection
+/// Maximum number of attempts to send one segment. If the last attempt is lost too, the connection
 /// fails.
 const TRIES_MAX: u32 = 13;
-/// How long all [`TRIES_MAX`] tries to send a segment take together: 72.6 s.
+/// Total duration of all [`TRIES_MAX`] attempts to send a segment: 72.6 s.
 pub(super) const PATIENCE: Duration = Duration::from_millis(72_600);
-/// Length of all headers of a stream segment, in bytes.
+/// Combined length of the headers of a TCP segment, in bytes.
 const HEADER_LEN: usize = 60;
 
-/// Returns how long the sender waits before it sends a segment again. `tries` is the number of
-/// failed tries so far, at least 1.
+/// Returns how long the sender waits before it retransmits a segment. `tries` is the number of
+/// failed attempts so far, at least 1.
 fn resend_after(tries: u32) -> Duration {
     RESEND_MIN.saturating_mul(1 << (tries - 1)).min(RESEND_MAX)
 }
 
-/// One end of a connection: 0 is the host that has opened the connection, 1 is the other host.
+/// Identifies an endpoint of a connection: 0 is the client, which initiated the connection, and 1
+/// is the server.
 pub(super) type Side = usize;
 
 pub(super) fn other(side: Side) -> Side {
     1 - side
 }
 
-/// The content of a stream segment.
+/// The content of a TCP segment.
 #[derive(Clone, Debug)]
 pub(super) enum Body {
-    /// Asks the other host for a connection to this port.
+    /// Requests a connection to this port (SYN).
     Open(u16),
-    /// Accepts a requested connection.
+    /// The server's response when it accepts a connection (SYN-ACK).
     Opened,
-    /// A piece of the stream's payload, with the number of the segment.
+    /// A chunk of payload, with the segment's sequence number.
     Data(u64, Bytes),
-    /// Marks the end of the stream's payload. The value is the number of the segment.
+    /// The end of the stream (FIN), with the segment's sequence number.
     End(u64),
-    /// Tells the other end that the connection is closed or unknown. A lost reset is never sent
-    /// again.
+    /// Notifies the peer that the connection is closed or unknown (RST). An RST segment is never
+    /// retransmitted.
     Reset,
 }
 
-/// A segment that travels from one end of a connection to the other.
+/// A TCP segment in transit between the two endpoints of a connection.
 #[derive(Clone, Debug)]
 pub(super) struct Segment {
     pub(super) connection: u64,
-    /// The end of the connection that sends the segment.
+    /// The endpoint that sends this segment.
     pub(super) side: Side,
     pub(super) body: Body,
     tries: u32,
@@ -89,22 +91,22 @@ impl Segment {
     }
 }
 
-/// The state of one end of a connection.
+/// The state of one endpoint of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndState {
-    /// This host has asked for the connection, and has no answer yet.
+    /// This host has sent a connection request and is waiting for the response.
     Opening,
     /// The connection is established and can be used.
     Open,
-    /// The task that used this end of the connection has dropped it.
+    /// The task that owned this endpoint has dropped it.
     Closed,
-    /// The host at this end of the connection has died.
+    /// The host of this endpoint has died.
     Dead,
-    /// The connection has failed with this error, which the task at this end gets.
+    /// The connection has failed, and this error is reported to the task that owns the endpoint.
     Failed(io::ErrorKind),
 }
 
-/// One end of a connection.
+/// One endpoint of a TCP connection.
 #[derive(Debug)]
 pub(super) struct End {
     pub(super) node: NodeId,
@@ -131,24 +133,24 @@ impl End {
     }
 }
 
-/// One direction of a stream connection.
+/// One direction of a TCP connection.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
-    /// Number of the next segment that the writer will send.
+    /// Sequence number of the next TCP segment that the writer will send.
     sent: u64,
-    /// Number of the next segment that the reader can use.
+    /// Sequence number of the next TCP segment that the receiver expects.
     arrived: u64,
-    /// Segments that have arrived too early, because an earlier segment is still missing. `None`
-    /// marks the end of the payload.
+    /// Segments that arrived out of order, buffered until the missing earlier segments arrive.
+    /// `None` represents the end of the stream (FIN).
     early: BTreeMap<u64, Option<Bytes>>,
     /// Number of sent bytes that the receiving task has not read yet.
     pub(super) outstanding: usize,
     pub(super) ready: VecDeque<Bytes>,
     /// Whether the writer has declared that it will send no more bytes.
     pub(super) ended: bool,
-    /// Whether all bytes up to the end of the payload have arrived.
+    /// Whether the entire stream has arrived, including its end marker.
     pub(super) complete: bool,
-    /// Whether a segment was lost for good, so that the connection will time out.
+    /// True if a TCP segment has been lost permanently. The connection will then time out.
     doomed: bool,
 }
 
@@ -172,7 +174,7 @@ impl Pipe {
     }
 }
 
-/// A stream connection. `pipes[side]` contains the data that `ends[side]` has sent.
+/// A TCP connection. `pipes[side]` contains the data that `ends[side]` has sent.
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) ends: [End; 2],
@@ -188,16 +190,16 @@ impl Connection {
 /// A port on which a socket listens for connections.
 #[derive(Debug)]
 pub(super) struct Backlog {
-    /// Number of the listening socket that owns the port.
+    /// ID of the listening socket that owns the port.
     pub(super) owner: u64,
-    /// Numbers of the connections that the listening socket has not accepted yet.
+    /// IDs of the connections that the listening socket has not accepted yet.
     pub(super) ready: VecDeque<u64>,
     pub(super) waiting: Option<Waker>,
 }
 
 impl Inner {
-    /// Sends a segment over the link between its hosts. If the link loses the segment, plans
-    /// another try.
+    /// Sends a TCP segment to the peer. If the link loses the segment, this function schedules a
+    /// retransmission.
     pub(super) fn transmit(&mut self, now: Duration, mut segment: Segment) {
         let Some(connection) = self.connections.get(&segment.connection) else { return };
         let end = &connection.ends[segment.side];
@@ -231,8 +233,9 @@ impl Inner {
         self.schedule(now + resend_after(segment.tries), Flight::Retry(segment));
     }
 
-    /// Handles a segment on a link that loses all segments of streams. The sender does not notice
-    /// the loss and sends the segment only once. The connection times out after [`PATIENCE`].
+    /// Silently drops a TCP segment on a stalled link. A stall is a simulated fault that discards
+    /// all TCP traffic on the link. The sender does not notice the loss, and never retransmits the
+    /// segment. The connection times out after [`PATIENCE`].
     fn vanish(&mut self, now: Duration, segment: &Segment) {
         let (id, side) = (segment.connection, segment.side);
         let Some(connection) = self.connections.get_mut(&id) else { return };
@@ -242,7 +245,8 @@ impl Inner {
         }
     }
 
-    /// Closes a connection after one end has waited too long for the other end.
+    /// Handles a TCP timeout: the endpoint that has waited too long for its peer fails with
+    /// `TimedOut`.
     pub(super) fn give_up(&mut self, id: u64, side: Side, opening: bool) {
         let Some(connection) = self.connections.get(&id) else { return };
         if !opening || connection.ends[side].state == EndState::Opening {
@@ -267,7 +271,7 @@ impl Inner {
         ids.len()
     }
 
-    /// Ends one side of a connection after a reset from the other side.
+    /// Makes one endpoint of a connection fail because it has received a reset.
     fn reset(&mut self, id: u64, side: Side) {
         let Some(connection) = self.connections.get(&id) else { return };
         let kind = match connection.ends[side].state {
@@ -279,7 +283,7 @@ impl Inner {
         self.fail(id, side, kind);
     }
 
-    /// Makes one end of a connection fail with an error.
+    /// Makes one endpoint of a connection fail with an error.
     fn fail(&mut self, id: u64, side: Side, kind: io::ErrorKind) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let end = &mut connection.ends[side];
@@ -291,14 +295,15 @@ impl Inner {
         self.forget_if_over(id);
     }
 
-    /// Deletes a connection if no task can use either end any more.
+    /// Frees the state of a TCP connection when both the client and the server have finished with
+    /// it.
     fn forget_if_over(&mut self, id: u64) {
         let Some(connection) = self.connections.get(&id) else { return };
         let [caller, callee] = connection.ends.each_ref().map(|end| end.state);
         let left = |state| matches!(state, EndState::Closed | EndState::Dead);
-        // If the called host never accepted the connection, no task owns that host's end. A
-        // connection that was never accepted can be deleted as soon as the connecting host has
-        // closed its own end.
+        // If the connection was never accepted, the server has no socket, so do not wait for the
+        // server to close one. In that case, free the connection's state as soon as the client has
+        // closed its socket.
         let never = matches!(callee, EndState::Opening)
             || callee == EndState::Failed(io::ErrorKind::ConnectionRefused);
         if left(caller) && (left(callee) || never) {
@@ -310,7 +315,7 @@ impl Inner {
         self.transmit(now, Segment::new(segment.connection, other(segment.side), body));
     }
 
-    /// Handles a segment that has reached the receiving host.
+    /// Handles a TCP segment that has arrived at its destination host.
     pub(super) fn arrive(&mut self, now: Duration, segment: Segment) {
         let Some(connection) = self.connections.get(&segment.connection) else { return };
         let side = other(segment.side);
@@ -333,8 +338,9 @@ impl Inner {
             (Body::Open(_), _) => {}
             (Body::Opened, EndState::Opening) => self.opened(segment.connection, side),
             (Body::Opened, EndState::Open) => {}
-            // Data from the called host can overtake its answer to the connection request. The data
-            // itself shows that the called host has accepted the connection.
+            // The network can reorder packets, so the client might receive the server's first data
+            // before the SYN-ACK. Receiving data from the server implies that the server has
+            // accepted the connection.
             (Body::Data(number, payload), EndState::Open | EndState::Opening) => {
                 self.opened(segment.connection, side);
                 self.take_in(&segment, *number, Some(payload.clone()));
@@ -357,7 +363,7 @@ impl Inner {
         connection.ends[other(segment.side)].wake();
     }
 
-    /// Handles a request for a new connection on the called host.
+    /// Handles an incoming connection request on the server side.
     fn called(&mut self, now: Duration, port: u16, segment: Segment) {
         let Some(connection) = self.connections.get_mut(&segment.connection) else { return };
         let node = connection.ends[1].node;
@@ -382,8 +388,8 @@ impl Inner {
         }
     }
 
-    /// Marks the end of the data that one end of a connection sends. Bytes that were already
-    /// written still reach the other end.
+    /// Shuts down the sending direction of one endpoint of a connection. Bytes that were already
+    /// written are still delivered to the peer.
     pub(super) fn finish(&mut self, now: Duration, id: u64, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let pipe = &mut connection.pipes[side];
@@ -393,7 +399,7 @@ impl Inner {
         }
     }
 
-    /// Closes one end of a connection after the owning task has dropped this end.
+    /// Closes an endpoint of a connection after its owning task has dropped it.
     pub(super) fn close(&mut self, now: Duration, id: u64, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         if connection.ends[side].is_gone() {

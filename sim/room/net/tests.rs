@@ -40,7 +40,8 @@ async fn ms(millis: u64) {
     sleep_virtual(Duration::from_millis(millis)).await;
 }
 
-/// Lets host 2 record the first byte of each received datagram and the virtual time of its arrival.
+/// Spawns a task that listens for datagrams on host 2. The task records each datagram's first byte
+/// and simulated arrival time.
 fn collector(host: &NodeHandle) -> Shared<Vec<(Duration, u8)>> {
     let got: Shared<Vec<(Duration, u8)>> = Shared::default();
     let out = Arc::clone(&got);
@@ -54,7 +55,7 @@ fn collector(host: &NodeHandle) -> Shared<Vec<(Duration, u8)>> {
     got
 }
 
-/// Lets host 1 send `count` numbered datagrams to host 2 without a pause.
+/// Sends `count` numbered datagrams from host 1 to host 2 in a single burst.
 async fn volley(host: &NodeHandle, count: u8) {
     let task = host.spawn(async move {
         let socket = UdpSocket::bind(address(1, 0)).unwrap();
@@ -65,8 +66,8 @@ async fn volley(host: &NodeHandle, count: u8) {
     task.await.unwrap();
 }
 
-/// Sends 100 datagrams over a link whose quality `change` has changed. Returns the datagrams that
-/// arrive, and the counts of the network.
+/// Adjusts a link's quality with the closure `change`, then sends 100 datagrams over the link.
+/// Returns the datagrams that arrived, and the network's packet statistics.
 fn arrivals(seed: u64, change: impl FnOnce(&mut Quality)) -> (Vec<(Duration, u8)>, Counts) {
     run(seed, async {
         let (net, hosts) = hosts();
@@ -179,7 +180,8 @@ fn a_tap_sees_what_the_link_then_loses() {
     });
 }
 
-/// Lets host 2 accept one connection and send back all bytes that it receives.
+/// Spawns an echo server on host 2. The server accepts one connection and sends back everything it
+/// receives.
 fn echo(host: &NodeHandle) {
     host.spawn(async {
         let mut listener = TcpListener::bind(address(2, 1_883)).unwrap();
@@ -197,8 +199,9 @@ fn echo(host: &NodeHandle) {
     });
 }
 
-/// Sends 200 kB to host 2 and back, over links whose quality `change` has changed. Returns the
-/// virtual time of the whole transfer.
+/// Sends 200 kB to an echo server and reads the data back. The closure `change` configures the
+/// simulated network's quality, such as its packet loss, before any data is sent. Returns how long
+/// the whole transfer took, in virtual time.
 fn echo_takes(seed: u64, change: impl Fn(&mut Quality)) -> Duration {
     let mut quality = Quality::default();
     change(&mut quality);
@@ -278,8 +281,8 @@ fn a_writer_waits_for_a_reader_that_does_not_read() {
     });
 }
 
-/// Kills a server while a client reads from it. Returns the error that the client gets, and the
-/// virtual time of this error.
+/// Kills a server while a client reads from it. Returns the error that the client receives, and the
+/// virtual time at which the error occurs.
 fn after_death(death: Death, restart: bool) -> (io::ErrorKind, Duration) {
     run(1, async move {
         let (net, [one, two]) = hosts();

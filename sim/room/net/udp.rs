@@ -1,9 +1,9 @@
-//! Simulates datagram sockets (UDP). Each socket has a bounded queue for received datagrams. If
-//! this queue is full, further datagrams are lost, as in a real kernel.
+//! Simulates datagram sockets (UDP). Each socket has a bounded queue for received datagrams. When
+//! the receive queue is full, further datagrams are dropped, as in a real kernel.
 //!
 //! A datagram to an IPv4 multicast group goes to every socket that has joined the group and is
-//! bound to the datagram's port. Each receiving host gets its copy over its own link, which can
-//! lose or change this copy.
+//! bound to the datagram's port. Each receiving host gets its copy over a separate link, which can
+//! lose or corrupt that copy.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::future::poll_fn;
@@ -21,18 +21,18 @@ use super::flight::{Datagram, Flight};
 use super::{DATAGRAM_LEN_MAX, Delivered, Inner, Net, Sent};
 use crate::runtime::held;
 
-/// Maximum number of received datagrams in the queue of a socket. A Linux socket with a buffer of
-/// 208 KiB holds about this number of small datagrams.
+/// Maximum number of received datagrams in the queue of a socket. A Linux socket with a 208 KiB
+/// buffer holds about this many small datagrams.
 const QUEUE_BOUND: usize = 1_024;
 
 /// Maximum number of multicast groups that a socket can join, as in Linux.
 const GROUPS_MAX: usize = 20;
 
-/// A port to which a datagram socket is bound.
+/// The state of a bound UDP socket, including its receive queue and multicast groups.
 #[derive(Debug)]
 pub(super) struct Port {
-    /// Number of the socket that owns the port. A socket from before a restart of the host must not
-    /// release the port of a newer socket.
+    /// ID of the socket that owns the port. After a host restarts, a new socket might bind the same
+    /// port. Comparing socket IDs prevents the old socket from releasing that port.
     owner: u64,
     local: SocketAddr,
     groups: BTreeSet<Ipv4Addr>,
@@ -152,14 +152,14 @@ impl Inner {
 }
 
 impl Net {
-    /// Returns how many datagrams a socket has received since it was bound to its port. `None` if
-    /// no socket is bound to the port.
+    /// Returns how many datagrams a socket has received since it was bound to its port. Returns
+    /// `None` if no socket is bound to the port.
     pub fn delivered_to(&self, node: NodeId, port: u16) -> Option<u64> {
         held(&self.inner).ports.get(&(node, port)).map(|port| port.delivered)
     }
 }
 
-/// A bound datagram socket. Every call of its methods fails after the socket's host has died.
+/// A bound datagram socket. All I/O on the socket fails after its host has died.
 #[derive(Debug)]
 pub struct UdpSocket {
     net: Arc<Net>,
@@ -169,11 +169,12 @@ pub struct UdpSocket {
 }
 
 impl UdpSocket {
-    /// Binds a datagram socket on the host whose task is running.
+    /// Binds a UDP socket on the calling task's simulated host.
     ///
-    /// * `address`: the port 0 stands for any free port. An unspecified IP address stands for the
-    ///   host's own address.
-    /// * Errors: `AddrInUse`, `AddrNotAvailable`, or `NetworkDown` if the host has no address.
+    /// * `address`: port 0 means any free port. An unspecified IP address stands for the host's own
+    ///   address.
+    /// * Errors: `AddrInUse` or `AddrNotAvailable`. If the host has no IP address, the error is
+    ///   `NetworkDown`.
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
         let (net, node) = (Net::current(), node());
         let mut inner = held(&net.inner);
@@ -193,13 +194,14 @@ impl UdpSocket {
         Ok(Self { net, node, id, local })
     }
 
-    /// Returns the address to which the socket is bound, with the chosen port.
+    /// Returns the address to which the socket is bound, including the port that was actually
+    /// assigned.
     pub fn local_addr(&self) -> SocketAddr {
         self.local
     }
 
-    /// Adds the socket to a multicast group. The socket then receives all datagrams to this group
-    /// and to its own port, even those that it has sent itself.
+    /// Adds the socket to a multicast group. The socket then receives all datagrams that are sent
+    /// to the group on the socket's port, including its own datagrams.
     ///
     /// Errors: `InvalidInput` if the address is not a multicast address; `AddrInUse` if the socket
     /// is already in the group; `QuotaExceeded` if the socket is in 20 groups; `NotConnected` if
@@ -220,8 +222,8 @@ impl UdpSocket {
         Ok(())
     }
 
-    /// Removes the socket from a multicast group. The socket then receives no more datagrams to
-    /// this group, even if they were sent before the removal.
+    /// Removes the socket from a multicast group. The socket stops receiving the group's datagrams
+    /// immediately, including those already in flight.
     ///
     /// Errors: `AddrNotAvailable` if the socket is not in the group; `NotConnected` if the host has
     /// died.
@@ -253,7 +255,7 @@ impl UdpSocket {
     /// Waits for one datagram, and returns its payload and its sender. This function is
     /// cancel-safe, and several tasks can wait at the same time.
     ///
-    /// Errors: `NotConnected` if the host has died.
+    /// Errors: returns `NotConnected` if this socket's simulated host has died.
     pub async fn recv_from(&self) -> io::Result<(Bytes, SocketAddr)> {
         poll_fn(|cx| {
             let mut inner = held(&self.net.inner);

@@ -1,9 +1,10 @@
-//! Connects a node to its simulated machine. The crate `host` uses the network, the disk and the
-//! clocks through its trait `World`, which [`Outside`] implements.
+//! Gives a node access to its simulated hardware. The `host` crate accesses the network, the disk
+//! and the clocks through the `World` trait, which [`Outside`] implements.
 //!
-//! This module only forwards calls to the simulated hardware. The sockets come from [`crate::net`],
-//! the time comes from [`crate::clocks`], and the storage is a [`store`] on a [`crate::disk`]. Each
-//! node gets its random numbers from its own random generator.
+//! This module only forwards calls to the simulated hardware. The module [`crate::net`] provides
+//! the sockets, and [`crate::clocks`] provides the time. The [`store`] module runs the node's
+//! database on a simulated disk (see [`crate::disk`]). Each node gets its random numbers from its
+//! own random generator.
 
 mod sockets;
 mod store;
@@ -29,31 +30,34 @@ use crate::dice::{Dice, Seed};
 use crate::net::{TcpListener, TcpStream, UdpSocket};
 use crate::runtime::{MadsimRuntime, Sleep, held};
 
-/// Observes the log entries that a node applies to its state. An observer must not call the node.
+/// Observes the log entries that a node applies to its state. An observer must not call back into
+/// the node.
 pub trait Overseer: Send + Sync + std::fmt::Debug {
-    /// Called after the node has applied a log entry, with the arguments of [`World::applied`].
+    /// Called after the node has applied a log entry. This method receives the same arguments as
+    /// [`World::applied`].
     fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State);
 
-    /// Called after a snapshot has replaced the node's state, with the argument of
-    /// [`World::restored`].
+    /// Called after the node has restored its state from a snapshot. The argument is the restored
+    /// state, as in [`World::restored`].
     fn restored(&self, state: &State);
 }
 
-/// Implements the trait `World` for one simulated node. The node gets the same `Outside` again
-/// after each restart.
+/// Implements the trait `World` for one simulated node. The same instance is reused when the node
+/// restarts.
 #[derive(Clone, Debug)]
 pub struct Outside {
     node: NodeId,
     clocks: Arc<Clocks>,
     seeds: Arc<Mutex<Dice>>,
-    /// Values that the node stores outside its database, such as keys. A restart of the node does
-    /// not delete these values.
+    /// Small values that the node stores outside its database. Examples are the node's private key
+    /// and the key that encrypts secrets in the database. This data survives a restart of the node.
     kept: Arc<Mutex<BTreeMap<Kept, Vec<u8>>>>,
     overseer: Option<Arc<dyn Overseer>>,
 }
 
 impl Outside {
-    /// Creates the `World` of a simulated node. `name` is the node's name in the scenario.
+    /// Creates the interface through which a node accesses its simulated network, clocks and random
+    /// numbers. `name` is the node's name in the scenario.
     pub fn new(seed: Seed, node: NodeId, name: &str) -> Self {
         let seeds = seed.stream(&format!("node {name}"));
         Self {
@@ -71,9 +75,9 @@ impl Outside {
         Self { overseer: Some(overseer), ..self }
     }
 
-    /// Deletes the cluster's data key after the node has left the cluster. The function never
-    /// deletes the node's identity key, and the frames that wait for the log. If `intent` is true,
-    /// the function also keeps the record of an unfinished membership change.
+    /// Deletes the cluster's data key after the node has left the cluster. The node's identity key
+    /// and the uplinks that are buffered on its disk are always preserved. If the caller passes
+    /// `true`, the record of an unfinished membership change (`Kept::Intent`) is preserved too.
     pub fn set_aside(&self, intent: bool) {
         let stays = |what: &Kept| match what {
             Kept::NodeKey | Kept::Frames => true,
@@ -83,13 +87,14 @@ impl Outside {
         held(&self.kept).retain(|what, _| stays(what));
     }
 
-    /// Returns a copy of this `World` without an [`Overseer`].
+    /// Returns a clone that does not report applied log entries to any observer ([`Overseer`]).
     #[must_use]
     pub fn unseen(&self) -> Self {
         Self { overseer: None, ..self.clone() }
     }
 
-    /// Deletes all values that the node has stored outside its database, such as keys.
+    /// Deletes all data that the node has stored outside its database, such as its cryptographic
+    /// keys.
     pub fn forget(&self) {
         held(&self.kept).clear();
     }

@@ -1,8 +1,9 @@
-//! Runs the storage of the crate `host` on a simulated disk. The storage commits several batches of
-//! writes together, and answers each batch after its fsync.
+//! Runs a node's real storage code (from the `host` crate) on a simulated disk. The storage commits
+//! several write batches together (group commit), and reports each batch's result after the fsync.
 //!
-//! A commit task of the node commits all waiting batches in one transaction. The commit task then
-//! waits for the fsync and answers the batches. The commit task ends when the node dies.
+//! Each node has a background task, the commit task, which writes all pending batches in one
+//! transaction. After the transaction has been fsynced, each caller receives the result for its own
+//! batch. The commit task ends when the node dies.
 
 use std::future::Future;
 use std::io;
@@ -22,10 +23,12 @@ use crate::clocks::virtual_now;
 use crate::disk::Disk;
 use crate::runtime::{Once, OnceReceiver, OnceSender, held};
 
-/// File name of the node's database, and its temporary name while the file is being created.
+/// The name of the node's database file. While the file is being created, it is named `TEMPORARY`
+/// instead.
 const FILE: &str = "tern.redb";
 const TEMPORARY: &str = "tern.redb.new";
-/// Name of a marker file. The marker file exists if an earlier fsync of the database has failed.
+/// The name of an empty file that serves as a flag. The node creates this file to remember that an
+/// fsync of the database has failed.
 const SUSPECT: &str = "tern.redb.suspect";
 
 impl Medium for Disk {
@@ -47,7 +50,7 @@ impl Medium for Disk {
         Ok(Box::new(Self::open(self, FILE)?))
     }
 
-    /// Returns the number of the database file. Simulated disks do not store when a file was
+    /// Returns the inode number of the database file. Simulated disks do not store when a file was
     /// created.
     fn stamp(&self) -> io::Result<Option<Stamp>> {
         let inode = Self::open(self, FILE)?.inode();
@@ -69,8 +72,8 @@ impl Medium for Disk {
 }
 
 /// The simulated disk of a machine, for use by one process. After the death of the process or the
-/// machine, every access to the disk fails. A dead process can still try to access the disk,
-/// because its tasks continue until their next await.
+/// machine, every access to the disk fails. This check is needed because killing a simulated
+/// process does not interrupt its current task, which runs on until its next `await`.
 #[derive(Debug)]
 struct Living {
     disk: Disk,
@@ -116,33 +119,34 @@ impl Medium for Living {
 
 type Answer = Result<(), StorageError>;
 
-/// Observes all writes that a node requests from its storage. An observer must not call the
-/// storage.
+/// Observes all writes that a node requests from its storage. An implementation of this trait must
+/// not call back into the storage.
 pub trait Onlooker: Send + Sync + std::fmt::Debug {
     /// Called when the node writes a log entry, before the entry is on the disk.
     fn logged(&self, index: u64, record: &Bytes);
 
-    /// Called when the node replaces its current snapshot, before the new snapshot is on the disk.
+    /// Called when the node starts writing a new snapshot, before the snapshot reaches the disk.
     fn snapshot(&self);
 
     /// Called for every storage operation, in order, before the operation reaches the disk.
     fn writes(&self, op: &Op);
 
-    /// Called when the storage refuses an operation, before the node gets the error.
+    /// Called when the storage rejects an operation, before the error is returned to the node.
     fn refused(&self, op: &Op);
 
     /// Called before each fsync. `wait` is the virtual time that the fsync will take.
     fn waits(&self, wait: Duration);
 }
 
-/// Batches of writes that wait for the next commit.
+/// The queue of write batches for the next commit.
 #[derive(Debug, Default)]
 struct Waiting {
     batches: Vec<(Batch, OnceSender<Answer>)>,
     committer: Option<Waker>,
 }
 
-/// The storage of a node from one boot to the next. All clones refer to the same storage.
+/// A handle to a node's open database. The node opens a new `Store` each time it boots. All clones
+/// refer to the same storage.
 #[derive(Clone, Debug)]
 pub struct Store {
     database: Arc<Database>,
@@ -152,11 +156,11 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the storage of a node, or creates a new storage on an empty disk. Also starts the
-    /// node's commit task.
+    /// Opens a node's database, or creates a new database if the disk is empty. Also spawns the
+    /// background task that commits write batches to the disk.
     ///
-    /// * `onlooker`: observes every write to the storage.
-    /// * Errors: those of [`Database::open`].
+    /// * `onlooker`: an optional observer that is notified of every write to the storage.
+    /// * Errors: the same as for [`Database::open`].
     pub async fn open(
         disk: Disk,
         onlooker: Option<Arc<dyn Onlooker>>,
@@ -187,7 +191,8 @@ impl Store {
                 answer(&mut pending);
             }
             if self.disk.finish(flush).await.is_err() {
-                // The machine has died during the fsync, so no task waits for the answers.
+                // The machine crashed during the fsync, so the tasks that were waiting for the
+                // commit results no longer exist.
                 return;
             }
             answer(&mut pending);
@@ -205,13 +210,13 @@ impl Store {
 
 fn answer(pending: &mut Vec<(OnceSender<Answer>, Answer)>) {
     for (to, result) in pending.drain(..) {
-        // Ignore the error, because the node may have stopped waiting for the answer. The batch is
-        // stored even if no task receives the answer.
+        // Ignore a send error, because the node might have stopped waiting for the commit result.
+        // The batch is stored whether or not anyone receives the commit result.
         let _ = to.send(result);
     }
 }
 
-/// A future that waits for batches of writes, and then returns all waiting batches.
+/// A future that resolves to all pending write batches. The future waits if no batch is pending.
 struct Gather<'a>(&'a Mutex<Waiting>);
 
 impl Future for Gather<'_> {
@@ -227,8 +232,8 @@ impl Future for Gather<'_> {
     }
 }
 
-/// A future for the storage's answer to one batch of writes. The answer comes after the fsync of
-/// this batch.
+/// A future that resolves to the result of committing one write batch. The future resolves after
+/// the batch has been fsynced.
 #[derive(Debug)]
 pub struct Commit(OnceReceiver<Answer>);
 

@@ -3,8 +3,9 @@
 //!
 //! madsim provides the executor and the virtual time. The simulator has its own channels and locks,
 //! which wake waiting tasks in a fixed order. A run therefore depends only on its seed. Tokio's
-//! `watch` channel, for example, wakes tasks in an order that depends on a counter of the whole
-//! process. Each simulated node has its own random generator and its own clock.
+//! `watch` channel, for example, would not be deterministic, because the order in which it wakes
+//! tasks depends on a process-wide counter. Each simulated node has its own random generator and
+//! its own clock.
 
 mod mpsc;
 mod mutex;
@@ -31,8 +32,9 @@ use crate::clocks::Clocks;
 use crate::dice::{RuntimeDice, RuntimeRng};
 use crate::net::Net;
 
-/// Locks a mutex for one statement. The mutex is always free, because the simulator has only one
-/// thread.
+/// Locks a mutex, ignoring poisoning. The guard is meant to be held only briefly, typically within
+/// a single statement. The call never has to wait for another thread, because the simulator is
+/// single-threaded.
 pub fn held<T>(mutex: &StdMutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -49,16 +51,18 @@ pub fn machine_room(seed: u64) -> Runtime {
 /// Ends every task of a simulated node, even if the node is paused. Use this function instead of
 /// madsim's own `kill`.
 ///
-/// madsim's `kill` would end the tasks of a paused node before the simulated network knows of the
-/// death. The paused node would then close its streams properly, as if its machine still had power.
+/// On a paused node, madsim's `kill` works in the wrong order: it drops the tasks first and
+/// notifies the simulated network afterwards. Dropping a task drops its sockets. If the network
+/// does not yet know that the node is dead, it closes those TCP connections gracefully. A real
+/// power cut never closes connections gracefully.
 pub fn kill(node: NodeId) {
     let handle = Handle::current();
     handle.resume(node);
     handle.kill(node);
 }
 
-/// The runtime of every simulated node. All nodes share one executor of madsim, which knows to
-/// which node each task belongs.
+/// The async runtime on which all simulated nodes run. All nodes share a single madsim executor,
+/// which tracks the node that each task belongs to.
 pub struct MadsimRuntime {
     runtime: Runtime,
 }
@@ -120,8 +124,9 @@ impl AsyncRuntime for MadsimRuntime {
         RuntimeRng::current()
     }
 
-    /// Creates a runtime with the fixed seed 0 for openraft's own test suite. The simulator calls
-    /// [`machine_room`] instead.
+    /// Creates a runtime with the fixed seed 0 for openraft's own test suite. Simulations do not
+    /// use this constructor; they create their runtime with the [`machine_room`] function, which
+    /// takes a seed.
     fn new(_threads: usize) -> Self {
         Self { runtime: machine_room(0) }
     }

@@ -29,7 +29,7 @@ struct State<T> {
 type Shared<T> = Arc<Mutex<State<T>>>;
 
 impl<T> State<T> {
-    /// Wakes one waiting sender for each free place in the queue.
+    /// Wakes one waiting sender for each free slot in the queue.
     fn offer_room(&self) {
         let room = self.bound.saturating_sub(self.items.len());
         self.waiting.values().take(room).for_each(Waker::wake_by_ref);
@@ -65,8 +65,8 @@ impl<T> Drop for QueueSender<T> {
     }
 }
 
-/// A sender that does not keep the queue open. The queue closes when its last [`QueueSender`] is
-/// dropped.
+/// A weak reference to the sending end of a queue. A weak sender does not keep the queue open. The
+/// queue closes when its last [`QueueSender`] is dropped.
 #[derive(Debug)]
 pub struct WeakQueueSender<T>(Shared<T>);
 
@@ -86,8 +86,8 @@ impl<T> Drop for QueueReceiver<T> {
         state.closed = true;
         let items = std::mem::take(&mut state.items);
         let waiting = std::mem::take(&mut state.waiting);
-        // An item can contain a sender of the same queue, and dropping a sender locks the queue.
-        // The lock must therefore be released before the items are dropped.
+        // A queued item might own a `QueueSender` for this same queue, and dropping a sender locks
+        // the queue. To avoid a deadlock, release the lock before dropping the items.
         drop(state);
         drop(items);
         waiting.into_values().for_each(Waker::wake);

@@ -17,7 +17,8 @@ pub struct Mutex<T>(StdMutex<State<T>>);
 
 #[derive(Debug)]
 struct State<T> {
-    /// The protected value; `None` while a task holds the lock.
+    /// The protected value. This field is `None` while the mutex is locked, because the guard owns
+    /// the value during that time.
     value: Option<T>,
     waiting: BTreeMap<u64, Waker>,
     arrivals: u64,

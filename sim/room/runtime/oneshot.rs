@@ -21,7 +21,7 @@ struct State<T> {
     waiting: Option<Waker>,
 }
 
-/// The error of a receiver whose sender was dropped without a value.
+/// The error that a receiver returns if the sender was dropped without sending a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the sender is gone")]
 pub struct Closed;
@@ -54,7 +54,8 @@ impl<T: OptionalSend> openraft_rt::OneshotSender<T> for OnceSender<T> {
         }
         state.value = Some(value);
         Ok(())
-        // The function returns here and drops the sender, which wakes the receiver.
+        // There is no need to wake the receiving task here, because `OnceSender`'s destructor does
+        // that when `self` is dropped.
     }
 }
 
@@ -91,8 +92,9 @@ impl<T> Drop for OnceReceiver<T> {
             state.receiver_gone = true;
             state.value.take()
         };
-        // The value can contain the other end of the same channel, and dropping that end locks the
-        // channel. The lock must therefore be released before the value is dropped.
+        // Drop the unreceived message only after releasing the channel's mutex. The message might
+        // contain this channel's sender, and the sender's destructor locks the mutex. Locking the
+        // mutex while it is already held would deadlock.
         drop(value);
     }
 }

@@ -1,13 +1,15 @@
 //! Instants and timers that follow the simulated clock of a node. A task uses the clock of the node
 //! to which it belongs.
 //!
-//! madsim's own timer sleeps for at least a millisecond, and sets one more timer at every poll. The
-//! timer [`Sleep`] sets only one timer of madsim, even if it is polled often. A [`Sleep`] is exact
-//! to the nanosecond, but lasts at least a microsecond. Because of this minimum, virtual time
-//! passes even in a loop that always sleeps until a past time.
+//! madsim's own `Sleep` lasts at least a millisecond, and registers an additional timer each time
+//! it is polled. This module's [`Sleep`] registers only one madsim timer, however often it is
+//! polled. A [`Sleep`] has nanosecond resolution and a minimum duration of one microsecond. Without
+//! the minimum, a loop whose deadline is always in the past would prevent virtual time from
+//! advancing.
 //!
-//! When a timer fires, it reads the node's clock. If the clock has become slower or was frozen, the
-//! timer is set again for the remaining time.
+//! When the underlying madsim timer fires, `Sleep` checks whether the node's clock has reached the
+//! deadline. If the node's clock has slowed down or was frozen in the meantime, the timer is
+//! rearmed for the remaining time.
 
 use std::fmt;
 use std::future::Future;
@@ -25,18 +27,19 @@ use crate::clocks::{Clocks, virtual_now};
 /// Shortest duration of a sleep.
 const SLEEP_MIN: Duration = Duration::from_micros(1);
 
-/// A time on the monotonic clock of one node. This time has no meaning on another node or after a
-/// reboot.
+/// A time on the monotonic clock of one node. A `LocalInstant` is meaningless on another node or
+/// after a reboot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LocalInstant(Duration);
 
 impl LocalInstant {
-    /// Returns the present time on the clock of the node whose task is running.
+    /// Returns the current time on the clock of the simulated node that is running the calling
+    /// task.
     pub fn current() -> Self {
         Self(Clocks::current().monotonic(node()))
     }
 
-    /// Returns this instant as a time on the node's monotonic clock. The monotonic clock restarts
+    /// Returns the underlying monotonic clock reading as a `Duration`. The monotonic clock restarts
     /// at each boot of the node.
     pub const fn since_boot(self) -> Duration {
         self.0
@@ -83,26 +86,27 @@ impl Sub for LocalInstant {
     }
 }
 
-/// A timer that ends when a node's clock shows the deadline.
+/// A future that completes when a node's clock reaches a deadline.
 #[derive(Debug)]
 #[must_use = "a timer does nothing unless awaited"]
 pub struct Sleep {
     inner: madsim::time::Sleep,
     /// Wakes the task that waits for this timer.
     armed: Option<Waker>,
-    /// The node whose clock the timer follows, and the deadline on this clock. `None` if the timer
-    /// follows virtual time.
+    /// The node whose clock this timer follows, and the timer's deadline on that clock. This field
+    /// is `None` if the timer uses the simulator's global clock instead of a node's clock.
     local: Option<(NodeId, Duration)>,
 }
 
 impl Sleep {
-    /// Sleeps until the clock of the node whose task is running shows `deadline`.
+    /// Sleeps until `deadline`, as measured by the clock of the simulated node that is running the
+    /// calling task.
     pub fn until(deadline: LocalInstant) -> Self {
         Self::until_on(node(), deadline.0)
     }
 
-    /// Sleeps until the monotonic clock of `node` shows `local`. The calling task can belong to any
-    /// node.
+    /// Sleeps until the given node's monotonic clock reaches the given time. The calling task can
+    /// belong to any node.
     pub fn until_on(node: NodeId, local: Duration) -> Self {
         let at = Clocks::current().virtual_at(node, local);
         Self { local: Some((node, local)), ..Self::until_virtual(at) }
@@ -117,8 +121,8 @@ impl Sleep {
         Self { inner, armed: None, local: None }
     }
 
-    /// Returns whether the deadline is reached. If the timer has fired before the node's clock
-    /// shows the deadline, sets the timer again.
+    /// Returns whether the deadline is reached. If the timer has fired before the node's clock has
+    /// reached the deadline, this function rearms the timer.
     fn is_over(&mut self) -> bool {
         if !self.inner.is_elapsed() {
             return false;
@@ -147,7 +151,7 @@ impl Future for Sleep {
     }
 }
 
-/// Sleeps for a duration of virtual time, whatever the clocks of the nodes show. Only the simulator
+/// Sleeps for a duration of virtual time, independently of any node's clock. Only the simulator
 /// itself uses this function, never a node.
 pub fn sleep_virtual(duration: Duration) -> Sleep {
     Sleep::until_virtual(virtual_now() + duration)
@@ -158,13 +162,13 @@ pub fn sleep_virtual_until(at: Duration) -> Sleep {
     Sleep::until_virtual(at)
 }
 
-/// The error of a future that has no result at its deadline.
+/// The error that is returned when a future does not complete by its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the deadline has passed")]
 pub struct Elapsed;
 
-/// A future with a deadline. The future succeeds even if its result arrives exactly at the
-/// deadline.
+/// A future with a deadline. If the inner future completes exactly at the deadline, its result is
+/// returned instead of a timeout error.
 pub struct Timeout<F> {
     future: Pin<Box<F>>,
     sleep: Sleep,
@@ -253,8 +257,8 @@ mod tests {
             clocks.drift(id, -500_000);
             let woken = task.await.unwrap();
             assert!((125_000..125_010).contains(&woken.as_millis()), "{woken:?}");
-            // The next sleep begins while the clock is frozen, so it can end only after the clock
-            // runs again.
+            // Freeze the node's clock, and then spawn a task that sleeps. The sleeping task must
+            // not wake up until the clock is running again.
             clocks.freeze(id);
             let task = sleeping(5);
             sleep_virtual(Duration::from_secs(20)).await;

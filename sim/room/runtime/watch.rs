@@ -1,5 +1,5 @@
-//! A channel for a value that many tasks can watch. A change of the value wakes the waiting tasks
-//! in the order in which their receivers were created.
+//! A channel for a value that many tasks can watch. When the value changes, the waiting tasks are
+//! woken in the order in which their receivers were created.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -12,7 +12,8 @@ use openraft_rt::{OptionalSend, OptionalSync};
 
 use super::held;
 
-/// Implements openraft's trait `Watch`, a channel for a shared value, for simulated nodes.
+/// The simulator's implementation of openraft's `Watch` trait. A watch channel lets many tasks
+/// observe changes to one shared value.
 #[derive(Debug)]
 pub struct Watch;
 
@@ -24,7 +25,7 @@ struct Shared<T> {
 
 #[derive(Debug, Default)]
 struct Watchers {
-    /// Number of changes of the value so far.
+    /// The number of times that the value has changed.
     version: u64,
     senders: usize,
     receivers: usize,
@@ -80,8 +81,7 @@ impl<T> Drop for WatchSender<T> {
     }
 }
 
-/// A receiving end of a watch channel. The receiver remembers the last change of the value that it
-/// has seen.
+/// A receiving end of a watch channel. Each receiver tracks which version of the value it saw last.
 #[derive(Debug)]
 pub struct WatchReceiver<T> {
     shared: Arc<Shared<T>>,

@@ -15,14 +15,16 @@ use super::rubbish::Rubbish;
 use super::{Shot, Way};
 use crate::dice::Dice;
 
-/// Probability that the attacker repeats one of the latest frames. The device may still be waiting
-/// for an answer to a recent frame.
+/// Probability that the attacker picks a recently intercepted frame to replay. Replaying a recent
+/// frame is more likely to disturb the device, because the device might still be waiting for a
+/// response.
 const FRESH: f64 = 0.5;
-/// Number of intercepted frames that count as recent.
+/// An intercepted frame is considered recent until this many newer frames have been intercepted.
 const FRESH_MAX: usize = 8;
-/// Probability that the attacker repeats a complete datagram, and not only the frame in it.
+/// Probability that the attacker replays an entire intercepted datagram, instead of putting its
+/// frame into a new datagram.
 const WHOLE: f64 = 0.3;
-/// Share of forged datagrams that contain the EUI of an unregistered gateway.
+/// Probability that the attacker poses as an unregistered gateway when forging a datagram.
 const STRANGE: f64 = 0.2;
 /// Maximum number of bits that the attacker flips in one datagram.
 const BITS_MAX: u64 = 3;
@@ -31,8 +33,8 @@ const BITS_MAX: u64 = 3;
 pub(super) struct Arms {
     kind: FaultKind,
     dice: Dice,
-    /// The gateways that the attacker's hosts pretend to be, with an unregistered gateway at the
-    /// end.
+    /// The EUIs of the gateways that the attacker impersonates. The last EUI belongs to an
+    /// unregistered gateway.
     faces: Vec<GatewayEui>,
     rubbish: Option<Rubbish>,
 }
@@ -40,7 +42,8 @@ pub(super) struct Arms {
 impl Arms {
     /// Prepares an attack of the given kind.
     ///
-    /// * `faces`: the gateways that the attacker's hosts pretend to be, at least one.
+    /// * `faces`: the EUIs of the gateways that the attacker impersonates. The list must not be
+    ///   empty.
     pub(super) fn new(kind: FaultKind, mut dice: Dice, faces: Vec<GatewayEui>) -> Self {
         let face = faces.first().copied().unwrap_or_default();
         let rubbish = (kind == FaultKind::Malformed).then(|| Rubbish::new(&mut dice, face));
@@ -89,9 +92,9 @@ impl Arms {
         };
         let mut bytes = heard.datagram.to_vec();
         self.flip(&mut bytes);
-        // A flipped bit can turn the datagram into a PULL_DATA with the EUI of another gateway. A
-        // PULL_DATA in another gateway's name would redirect that gateway's downlinks, so the
-        // attacker does not send it.
+        // A flipped bit can turn the datagram into a PULL_DATA that carries a different gateway's
+        // EUI. Discard a PULL_DATA with an altered EUI, because the bit-flip attack is not meant to
+        // hijack another gateway's downlinks.
         if let Ok(Upward::PullData(head)) = parse_upward(&bytes)
             && head.gateway != heard.gateway
         {
@@ -100,8 +103,8 @@ impl Arms {
         Some(Shot { den, way: Way::Up, bytes: bytes.into(), genuine: true })
     }
 
-    /// Returns a PUSH_DATA with a join-request. The join-request is either an intercepted one or an
-    /// invented one with a wrong MIC.
+    /// Returns a PUSH_DATA with a join-request. The attacker either replays an intercepted
+    /// join-request or forges a new one with an invalid MIC.
     fn ask_to_join(&mut self, loot: &Loot) -> Option<Shot> {
         let (repeats, known) = (self.dice.chance(0.3), self.dice.chance(0.6));
         let place = self.dice.draw();
@@ -156,7 +159,7 @@ impl Arms {
         })
     }
 
-    /// Returns an invented data frame with a wrong MIC. The frame contains either the DevAddr of a
+    /// Returns a forged data frame with an invalid MIC. The frame contains either the DevAddr of a
     /// real device or a random DevAddr.
     fn made_up(&mut self, loot: &Loot) -> Option<Bytes> {
         let mut drawn = [0; 48];
@@ -184,8 +187,8 @@ impl Arms {
         message.encode_1_0(&keys[0], &keys[1]).ok().map(Bytes::from)
     }
 
-    /// Adds reception data, such as frequency and time, to an invented frame. The reception data
-    /// come from an intercepted frame, if there is one.
+    /// Adds radio metadata, such as frequency and timestamp, to a forged frame. If the attacker has
+    /// intercepted any frames, the function copies the radio metadata from one of them.
     fn on_air(&mut self, loot: &Loot, phy_payload: Bytes) -> Rxpk {
         let place = self.dice.draw();
         match pick_of(&loot.frames, place) {
@@ -207,8 +210,8 @@ impl Arms {
         }
     }
 
-    /// Returns a PUSH_DATA that reports a frame with a strong signal. The PUSH_DATA contains the
-    /// EUI of a gateway that the attacker pretends to be.
+    /// Returns a PUSH_DATA that reports a frame with a strong signal. The PUSH_DATA carries the EUI
+    /// of one of the impersonated gateways.
     fn push(&mut self, rxpk: Rxpk, genuine: bool) -> Shot {
         let strange = self.dice.chance(STRANGE);
         let known = self.dice.index(self.faces.len().saturating_sub(1).max(1));

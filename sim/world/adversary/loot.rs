@@ -1,5 +1,5 @@
-//! Stores the datagrams that the simulated attacker has intercepted. Also stores the device
-//! addresses and frame counters that are readable without keys.
+//! Stores the datagrams that the simulated attacker has intercepted. The attacker also collects
+//! device addresses and frame counters, which are not encrypted.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,17 +13,17 @@ use super::super::record::Record;
 const FRAMES_MAX: usize = 512;
 /// Maximum number of intercepted join-requests that the attacker stores.
 const JOINS_MAX: usize = 64;
-/// Maximum number of DevAddrs that the attacker remembers. The same limit applies to DevEUIs.
+/// The attacker remembers at most this many DevAddrs and this many DevEUIs.
 const NAMES_MAX: usize = 256;
 
-/// A device's frame that a gateway has forwarded to a node.
+/// A LoRaWAN frame that the attacker intercepted on its way from a gateway to a node.
 #[derive(Clone, Debug)]
 pub(super) struct Heard {
     /// The gateway that has forwarded the frame.
     pub(super) gateway: GatewayEui,
     /// The complete datagram that contained the frame.
     pub(super) datagram: Bytes,
-    /// The frame with the reception data that the gateway has reported.
+    /// The frame, with the radio metadata that the gateway reported.
     pub(super) rxpk: Rxpk,
 }
 
@@ -41,7 +41,8 @@ pub(super) struct Loot {
 }
 
 impl Loot {
-    /// Stores the frames in an intercepted datagram. Only a PUSH_DATA contains frames.
+    /// Extracts the LoRaWAN frames from an intercepted datagram and stores them. Datagrams other
+    /// than PUSH_DATA contain no frames and are ignored.
     pub(super) fn take(&mut self, datagram: &[u8], record: &Record) {
         let Ok(Upward::PushData(head, push)) = parse_upward(datagram) else { return };
         let datagram = Bytes::copy_from_slice(datagram);

@@ -1,16 +1,18 @@
-//! Simulates an attacker who knows no keys. The attacker can repeat frames, flip bits, pretend to
-//! be a gateway, and flood nodes with datagrams.
+//! Simulates an attacker who knows no keys. The attacker can replay frames, flip bits, impersonate
+//! gateways, and flood nodes with datagrams.
 //!
-//! The attacker can read the datagrams that gateways send to nodes. The attacker sends datagrams
-//! from several hosts, and each of these hosts pretends to be one gateway.
+//! The attacker can read the datagrams that gateways send to nodes. The attacker sends from several
+//! simulated hosts, and each host impersonates one gateway.
 //!
-//! An attacker's datagram may contain a genuine frame of a device, and a node may answer this
-//! frame. The simulator therefore remembers which genuine frames the attacker sends
-//! ([`super::witness`]).
+//! The attacker can replay a genuine uplink, and a node might respond with a downlink. The
+//! simulator must be able to match every downlink to the uplink that triggered it. Every replayed
+//! uplink is therefore recorded ([`super::witness`]).
 //!
-//! An attack must not violate any invariant, except in one case. The gateway protocol has no
-//! authentication, so the attacker can redirect a gateway's downlinks with a forged PULL_DATA. The
-//! gateway's devices then receive no downlinks until the real gateway sends its next PULL_DATA.
+//! All invariants must hold during an attack. An intercepted downlink is not a violation, because
+//! the server cannot prevent the interception. The gateway protocol has no authentication, so the
+//! attacker can redirect a gateway's downlinks with a forged PULL_DATA. After a forged PULL_DATA,
+//! devices receive no downlinks through that gateway until the real gateway sends its next
+//! PULL_DATA.
 
 mod arms;
 mod loot;
@@ -34,15 +36,16 @@ use crate::runtime::{held, sleep_virtual_until};
 use arms::Arms;
 use loot::Loot;
 
-/// Maximum number of registered gateways that the attacker pretends to be. The attacker needs one
-/// host for each gateway that it pretends to be.
+/// Maximum number of registered gateways that the attacker impersonates. The attacker needs a
+/// separate host for each impersonated gateway.
 const FACES_MAX: usize = 4;
-/// The EUI of an unregistered gateway, which one of the attacker's hosts pretends to be.
+/// The EUI that the attacker uses to pose as an unregistered gateway.
 const STRANGER: GatewayEui = GatewayEui::from_be_bytes([0xBA, 0xD0, 0, 0, 0, 0, 0, 1]);
-/// Share of redirected downlinks that the attacker answers with a TX_ACK.
+/// Probability that the attacker sends a TX_ACK when it receives a downlink meant for a real
+/// gateway.
 const ANSWERS: f64 = 0.8;
 
-/// A host of the attacker, which pretends to be one gateway.
+/// One of the attacker's hosts. Each host impersonates one gateway.
 #[derive(Clone)]
 struct Den {
     face: GatewayEui,
@@ -58,7 +61,7 @@ enum Way {
     Down,
 }
 
-/// A datagram of the attacker, and the host that sends it.
+/// A datagram that the attacker is about to send, together with the sending host.
 struct Shot {
     den: usize,
     way: Way,
@@ -77,11 +80,12 @@ struct Shared {
     loot: Mutex<Loot>,
     dens: Mutex<Vec<Den>>,
     own: Mutex<BTreeSet<IpAddr>>,
-    /// The active attacks, each with the name and the kind of its fault.
+    /// The name and kind of each attack that is currently running. A scenario defines attacks in
+    /// its `[[fault]]` tables.
     running: Mutex<BTreeSet<(String, FaultKind)>>,
 }
 
-/// The simulated attacker. Clones refer to the same attacker.
+/// The simulated attacker. All clones of an `Adversary` share the same state.
 #[derive(Clone)]
 pub(super) struct Adversary(Arc<Shared>);
 
@@ -104,7 +108,7 @@ impl Adversary {
         }))
     }
 
-    /// Returns the EUIs of the gateways that the attacker pretends to be. The list is empty if the
+    /// Returns the EUIs of the gateways that the attacker impersonates. The list is empty if the
     /// scenario contains no attack.
     pub(super) fn faces(&self, gateways: &[(String, GatewayEui)]) -> Vec<GatewayEui> {
         if !self.0.listens {
@@ -120,10 +124,10 @@ impl Adversary {
         faces
     }
 
-    /// Adds a host from which the attacker can send. The host also receives the downlinks that a
-    /// forged PULL_DATA redirects to it.
+    /// Adds a host from which the attacker can send. The host also listens for downlinks that the
+    /// attacker has redirected with a forged PULL_DATA.
     ///
-    /// * `face`: the gateway that the host pretends to be.
+    /// * `face`: the gateway EUI that the attacker uses when it sends from this host.
     pub(super) fn move_in(&self, face: GatewayEui, address: IpAddr, sockets: [Arc<UdpSocket>; 2]) {
         held(&self.0.own).insert(address);
         let den = Den { face, sockets };
@@ -133,8 +137,8 @@ impl Adversary {
         madsim::task::spawn(async move { adversary.answer(den, dice).await });
     }
 
-    /// Lets the attacker read a datagram. Call this function for each datagram, except those that
-    /// nodes send.
+    /// Lets the attacker read a datagram. The simulated network calls this function for every
+    /// datagram whose sender is not a node.
     pub(super) fn overhear(&self, sent: &Sent<'_>) {
         let shared = &self.0;
         if shared.listens
@@ -145,7 +149,9 @@ impl Adversary {
         }
     }
 
-    /// Starts the attack that a fault describes.
+    /// Starts an attack. Scenarios describe attacks as faults, so the parameters come from a
+    /// `Fault`. The parameters are the kind of attack and the attacker's send rate in datagrams per
+    /// second.
     pub(super) fn attack(&self, fault: &Fault) {
         let name = fault.name.clone().unwrap_or_default();
         let per_s = u64::from(fault.per_s.unwrap_or(1).max(1));
@@ -157,14 +163,14 @@ impl Adversary {
         }
     }
 
-    /// Stops the attack that a fault describes.
+    /// Stops the attack that was started for the scenario entry `fault`.
     pub(super) fn cease(&self, fault: &Fault) {
         let name = fault.name.clone().unwrap_or_default();
         held(&self.0.running).remove(&(name, fault.kind));
     }
 
-    /// Sends `per_s` datagrams per second, until [`Self::cease`] stops the attack. The attacker
-    /// sends all datagrams of the same millisecond at once.
+    /// Sends `per_s` datagrams per second, until [`Self::cease`] stops the attack. Datagrams that
+    /// are due in the same millisecond are sent together.
     async fn press(self, name: String, kind: FaultKind, per_s: u64) {
         let dice = self.0.seed.stream(&format!("attack {name}"));
         let faces: Vec<_> = held(&self.0.dens).iter().map(|den| den.face).collect();
@@ -181,7 +187,7 @@ impl Adversary {
                 }
             }
             sent = due;
-            // Compute the millisecond in which the attacker must send the next datagram.
+            // Compute when the next datagram is due, in milliseconds since the attack began.
             millis = ((sent + 1) * 1_000).div_ceil(per_s) - 1;
             sleep_virtual_until(begin + Duration::from_millis(millis)).await;
         }
@@ -196,14 +202,16 @@ impl Adversary {
             Way::Down => Arc::clone(&den.sockets[1]),
         });
         if let Some(socket) = socket {
-            // An error means that the network has refused the datagram, which is then lost.
+            // A send error is ignored: the simulated network rejected the datagram, so the datagram
+            // is simply lost.
             let server = self.0.servers[shot.den % self.0.servers.len()];
             let _ = socket.send_to(server, &shot.bytes);
         }
     }
 
-    /// During an attack of the kind `forged_gateways`, answers redirected downlinks with a TX_ACK,
-    /// as the real gateway would.
+    /// Receives the downlinks that nodes send to one of the attacker's hosts instead of the real
+    /// gateway. During a `forged_gateways` attack, the attacker replies to most downlinks with a
+    /// TX_ACK, as a real gateway would.
     async fn answer(self, den: Den, mut dice: Dice) {
         let [_, down] = &den.sockets;
         while let Ok((bytes, from)) = down.recv_from().await {

@@ -1,5 +1,5 @@
-//! Creates the malformed datagrams of an attack. The attacker prepares a pool of datagrams at the
-//! beginning, and sends each of them many times.
+//! Creates the malformed datagrams of an attack. The attacker builds a pool of datagrams when the
+//! attack begins, and sends each datagram many times.
 
 use std::fmt::Write as _;
 
@@ -9,15 +9,18 @@ use lorawan::GatewayEui;
 
 use crate::dice::Dice;
 
-/// Number of prepared datagrams for each kind of random content.
+/// How many random datagrams to generate for each type of malformed input, such as pure noise or
+/// truncated JSON.
 const EACH: u64 = 24;
 /// Nesting depth of the JSON text in some malformed datagrams.
 const DEPTH: usize = 12_000;
-/// One in `LARGE_ONE_IN` malformed datagrams has the maximum size. Large datagrams are rare,
-/// because they make the simulation slow.
+/// Controls how often the attacker sends a datagram of the maximum size. With a value of 200, one
+/// in 200 datagrams has the maximum size. Large datagrams are rare, because they make the
+/// simulation slow.
 const LARGE_ONE_IN: u64 = 200;
 
-/// JSON texts and almost valid JSON texts that no gateway would send.
+/// Bogus JSON bodies that the attacker sends to test the nodes' parser. Each string either is
+/// invalid JSON or contains values that no real gateway would send.
 const NONSENSE: [&str; 28] = [
     "",
     "{",
@@ -65,7 +68,7 @@ pub(super) struct Rubbish {
 impl Rubbish {
     /// Creates the pool of malformed datagrams.
     ///
-    /// * `face`: the gateway EUI in some of the datagrams.
+    /// * `face`: the spoofed gateway EUI to put in the datagram headers.
     pub(super) fn new(dice: &mut Dice, face: GatewayEui) -> Self {
         let head = |kind: u8| {
             let mut head = encode_pull_data(Head { version: Version::V2, token: 7, gateway: face });
@@ -108,8 +111,8 @@ impl Rubbish {
         Self { small, large }
     }
 
-    /// Returns one of the malformed datagrams at random. Every call uses the same number of random
-    /// values.
+    /// Returns one of the malformed datagrams at random. Each call consumes exactly two numbers
+    /// from the random number generator `dice`, regardless of the result.
     pub(super) fn pick(&self, dice: &mut Dice) -> Bytes {
         let large = dice.below(LARGE_ONE_IN) == 0;
         let pool = if large { &self.large } else { &self.small };
@@ -125,14 +128,15 @@ fn noise(dice: &mut Dice, len_max: u64) -> Vec<u8> {
     bytes
 }
 
-/// Returns a JSON text that ends at a random position.
+/// Returns a JSON text that is truncated at a random position.
 fn cut_short(dice: &mut Dice) -> Vec<u8> {
     let whole = NONSENSE[15];
     let len = dice.index(whole.len());
     whole.as_bytes()[..len].to_vec()
 }
 
-/// Returns a JSON text that reports 2,000 invalid frames, more than one datagram can contain.
+/// Returns a PUSH_DATA body whose `rxpk` array has 2,000 invalid entries, far more than a node
+/// accepts in one datagram.
 fn many_frames() -> String {
     let mut body = String::from("{\"rxpk\":[");
     for number in 0..2_000 {

@@ -1,13 +1,16 @@
-//! Converts test operations into API calls, and API replies into answers for the history checker.
+//! Converts test operations into API calls, and converts API responses into the history checker's
+//! format.
 //!
-//! The history checker must know whether a call has changed the object. The errors `NotFound`,
-//! `AlreadyExists` and `Conflict` reveal the state of the object. A call has changed nothing if the
-//! quorum is missing, the disk is full, the node is starting, or a limit is reached.
+//! To check linearizability, the simulator needs to know whether each API call took effect. The
+//! errors `NotFound`, `AlreadyExists` and `Conflict` reveal something about the object's state. For
+//! example, `NotFound` is correct only if the object did not exist, and the checker verifies this.
+//! Some errors guarantee that the call changed nothing. These errors report a missing quorum, a
+//! full disk, an exceeded limit, or a node that is still booting.
 //!
-//! After the errors `UnknownOutcome` and `Stopping`, the operation may or may not have been
-//! executed. A stopping node answers its open calls with `Stopping`, although the log may already
-//! contain the operation. All other errors become `Odd`, which is always a violation, because
-//! correct calls never cause these errors.
+//! If a call fails with `UnknownOutcome`, the operation might still have taken effect. The error
+//! `Stopping` is treated the same way as `UnknownOutcome`. No other error should ever occur for a
+//! valid API call. The simulator reports any other error as a violation (the variant
+//! `Refusal::Odd`).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -26,21 +29,26 @@ use crate::world::operator::TENANT;
 
 /// FPort of the downlinks that the simulated API clients queue.
 const F_PORT: u32 = 10;
-/// Name of the tag in which each test object repeats the value of its other fields.
+/// The name of a tag that the simulated API clients set on every device, gateway or application
+/// that they create or update. A client always writes the same string to an object's `value` tag
+/// and to its `description` field. A mismatch between the two values therefore means that the
+/// server applied only part of a write.
 const TAG: &str = "value";
 
-/// A test object that the simulated API clients read and change.
+/// A device, gateway, application or downlink queue that the simulated API clients read and change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Thing {
     Device(DevEui),
     Gateway(GatewayEui),
-    /// An application, identified by its name because the server chooses the identifier.
+    /// An application. Clients refer to an application by name, because its ID is not known until
+    /// the server has created it.
     Application(String),
-    /// The downlink queue of a device that is never deleted.
+    /// A device's downlink queue. The simulator never deletes the device.
     Queue(DevEui),
 }
 
-/// Shows what an API error reveals about the effect of a call.
+/// Classifies API errors. Some errors mean that the call definitely failed. After other errors, the
+/// client cannot tell whether the call took effect.
 enum Refusal {
     Unknown,
     NotDone,
@@ -81,7 +89,8 @@ impl Thing {
         matches!(self, Self::Queue(_))
     }
 
-    /// Returns the name of this test object in the recorded history.
+    /// Returns the key under which the linearizability checker tracks this object, such as
+    /// `device <EUI>`.
     pub(super) fn key(&self) -> String {
         match self {
             Self::Device(id) => format!("device {id}"),
@@ -91,14 +100,14 @@ impl Thing {
         }
     }
 
-    /// Returns the API call that creates this test object, if the object must exist from the
-    /// beginning.
+    /// Returns the API call that creates this test object during setup, or `None` if the object
+    /// needs no setup.
     pub(super) fn foundation(&self) -> Option<Operation> {
         let Self::Queue(id) = self else { return None };
         Some(Operation::CreateDevice(device(*id, "a silent device")))
     }
 
-    /// Returns the API call for a test operation on this object.
+    /// Converts a test operation (`question`) into an API request for this object.
     pub(super) fn operation(&self, question: &Question) -> Operation {
         use RegisterInput as I;
         match (self, question) {
@@ -129,8 +138,8 @@ impl Thing {
     }
 }
 
-/// Converts an API reply into an answer for the history checker. Returns `None` if the reply does
-/// not show whether the call had an effect.
+/// Converts an API response into the history checker's format. Returns `None` if the client cannot
+/// tell from the response whether the call took effect.
 pub(super) fn answer(question: &Question, reply: CallReply) -> Option<Answer> {
     match question {
         Question::Register(input) => register_answer(input, reply).map(Answer::Register),
@@ -138,7 +147,8 @@ pub(super) fn answer(question: &Question, reply: CallReply) -> Option<Answer> {
     }
 }
 
-/// Returns the answer for an API call that was not executed.
+/// Returns the `NotDone` result, which tells the linearizability checker that an API call was not
+/// executed.
 pub(super) fn not_done(question: &Question) -> Answer {
     match question {
         Question::Register(_) => Answer::Register(RegisterOutput::NotDone),
@@ -212,8 +222,11 @@ fn item_id(name: &str) -> String {
     Id::from_random(id).to_string()
 }
 
-/// The simulator writes the same text into each field of an object. Returns this text. If the
-/// fields differ, returns an invalid text, which the history checker reports as a violation.
+/// Returns the string that a client wrote to a device, gateway or application. Each create or
+/// update request writes the same string to several fields of the object. If those fields differ in
+/// a response, the server applied only part of a write. The function then returns a dummy string
+/// that starts with `torn:`. The linearizability checker reports a `torn:` string as a violation,
+/// because a read has returned a value that no client wrote.
 fn value_of(parts: &[&str], tags: &Tags) -> RegisterOutput {
     let tag = tags.get(TAG).map_or("", String::as_str);
     if parts.iter().all(|part| *part == tag) {
@@ -278,9 +291,12 @@ fn queue_answer(input: &QueueInput, reply: CallReply) -> Option<QueueOutput> {
     Some(O::Odd(format!("{outcome:?}")))
 }
 
-/// Converts a queue item of the API for the history checker. The history checker uses the item's
-/// payload as its name. If the identifier does not match the payload, the item gets an unused name,
-/// which the history checker reports as a violation.
+/// Converts a downlink queue item from the API's format into the history checker's format. The
+/// history checker identifies a queue item by its payload text. The simulated clients compute each
+/// queue item's ID from its payload. If the API returns an item whose ID does not match its
+/// payload, the item is corrupt. The function gives a corrupt item a dummy name that starts with
+/// `torn:`. The linearizability check then fails, because the API appears to have returned an item
+/// that no client ever queued.
 fn item(item: &QueueItem) -> Item {
     let name = STANDARD.decode(&item.data).ok().and_then(|data| String::from_utf8(data).ok());
     let name = name.filter(|name| item_id(name) == item.id);

@@ -1,5 +1,5 @@
-//! Tests that a node gives consistent answers to several API clients, even after crashes. Also
-//! tests that the history checker detects wrong answers.
+//! Tests that a node gives consistent responses to several API clients, even across crashes. Also
+//! tests that the history checker detects incorrect responses.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,13 @@ const STORY: &str = "title = \"callers\"\nduration = \"1m\"";
 const SIZES: Sizes = Sizes { devices: 2, gateways: 1, applications: 1, queues: 2 };
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Runs four API clients of one node for a minute, and returns their calls with the answers.
+/// Runs four API clients against one node for a minute, and returns their calls and the responses.
 ///
-/// * `crashes`: whether the simulator cuts the node's power once and kills its process once.
-/// * `door`: returns a function that changes the node's answers, to simulate a faulty node.
+/// * `crashes`: if true, the node crashes twice, first from a power cut and later because its
+///   process is killed.
+/// * `door`: takes the callback that sends API calls to the node, and returns the callback that the
+///   clients will use. A test can return a wrapper that alters responses, and so simulate a faulty
+///   node.
 fn lived(seed: u64, crashes: bool, door: fn(Door) -> Door) -> Vec<HistoryEvent> {
     let events = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&events);
@@ -63,8 +66,8 @@ fn lived(seed: u64, crashes: bool, door: fn(Door) -> Door) -> Vec<HistoryEvent> 
     std::mem::take(&mut *held(&events))
 }
 
-/// Checks recorded API calls. Returns the contradictions between the answers, and a [`Book`] of all
-/// calls.
+/// Checks a recorded history of API calls for inconsistent responses. Returns a message for each
+/// inconsistency. Also returns the recorded API calls, as a [`Book`].
 fn judged(events: &[HistoryEvent]) -> (Vec<String>, Book) {
     let (mut book, mut oracle) = (Book::new(false), ClientOracle::new(false));
     let mut wrong = Vec::new();
@@ -80,7 +83,7 @@ fn judged(events: &[HistoryEvent]) -> (Vec<String>, Book) {
     (wrong, book)
 }
 
-/// Returns how often the clients got each kind of answer.
+/// Counts the API responses that the clients received, by kind.
 fn answers(events: &[HistoryEvent]) -> BTreeMap<String, u32> {
     let mut answers = BTreeMap::new();
     for event in events {
@@ -114,7 +117,9 @@ fn callers_repeat_from_their_seed() {
     assert_ne!(events, lived(3, true, |door| door));
 }
 
-/// Simulates a faulty node that always repeats its first answer about a device.
+/// Simulates a faulty node whose cache never expires. The node caches the result of the first
+/// `GetDevice` call for each device, and returns the cached result even after the device has
+/// changed.
 fn forgetful(door: Door) -> Door {
     let told: Arc<Mutex<BTreeMap<String, Outcome>>> = Arc::default();
     Arc::new(move |operation| {

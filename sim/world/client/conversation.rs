@@ -1,10 +1,11 @@
-//! Simulates an MQTT client. The client connects, subscribes, and receives and acknowledges
-//! messages, sometimes late. At times, the client disconnects and connects again. Some clients also
-//! publish messages.
+//! Simulates an MQTT client. The client connects, subscribes, receives messages, and sometimes
+//! delays its acknowledgements. From time to time, the client disconnects and reconnects. Some
+//! clients also publish messages.
 //!
-//! A client acknowledges messages in the order of their arrival. After an acknowledgement, the node
-//! repeats neither the acknowledged message nor any earlier one. The checkers can therefore notice
-//! every message that the node loses.
+//! A client acknowledges messages in the order of their arrival. After a client acknowledges a
+//! message, the node never redelivers that message or any earlier one. Suppose that a client
+//! acknowledges message 2 without ever having received message 1. The invariant checkers can then
+//! conclude that message 1 is lost.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -29,15 +30,16 @@ use crate::net::{TcpReader, TcpStream, TcpWriter};
 use crate::oracle::{Fact, Message};
 use crate::runtime::{MadsimRuntime, WatchReceiver, sleep_virtual_until};
 
-/// Pause between two attempts to connect.
+/// Delay between connection attempts.
 const AGAIN: Duration = Duration::from_millis(500);
 /// Maximum number of bytes that a client reads at once.
 pub(super) const READ_MAX: usize = 16 * 1024;
-/// The MQTT packet PINGREQ. While a client reads nothing, it sends this packet without the help of
-/// the crate `mqtt`.
+/// An encoded MQTT PINGREQ packet. A client that simulates a slow consumer stops reading its
+/// socket, but can keep sending pings. It writes each PINGREQ directly to the socket, bypassing the
+/// `mqtt` crate.
 const PINGREQ: [u8; 2] = [0xC0, 0];
 
-/// The reason why the task of a client wakes up.
+/// The reason why a client's task woke up.
 enum Wake {
     /// The simulator has given the client a new instruction.
     Told,
@@ -57,34 +59,36 @@ pub(in super::super) struct AppClient {
     client: Client,
     doors: Doors,
     part: Part,
-    /// True if some clients of the run publish messages. All clients then also receive messages of
-    /// other clients.
+    /// True if at least one client in this run publishes messages. If this flag is set, subscribers
+    /// also subscribe to the publishers' topics, in addition to the device events.
     has_publishers: bool,
     config: ClientConfig,
     account: Account,
     habits: Habits,
     standing: Standing,
     ear: WatchReceiver<u64>,
-    /// The number of the current connection, from 1.
+    /// Sequence number of the client's current connection, starting at 1.
     number: u64,
     /// True if a node has confirmed the client's subscriptions in the current session.
     in_force: bool,
-    /// The messages that the client must still acknowledge, each with the time of the
-    /// acknowledgement.
+    /// The PUBACKs that this client has yet to send. Each entry holds the scheduled send time and
+    /// the packet ID.
     owed: VecDeque<(Duration, PacketId)>,
-    /// The time at which the client will disconnect by itself.
+    /// The time at which the client plans to disconnect voluntarily.
     leaves_at: Option<Duration>,
-    /// The time at which the client connects again after it has disconnected by itself.
+    /// The time at which the client reconnects after a voluntary disconnect.
     away_until: Option<Duration>,
-    /// The earliest time for the next attempt to connect.
+    /// The earliest time for the next connection attempt.
     again_at: Duration,
-    /// The time of the next ping while the client reads nothing, or `None` if it sends no pings.
+    /// The time at which a slow client sends its next PINGREQ. A slow client has stopped reading,
+    /// but might keep its connection alive with pings. `None` if the client is reading normally, or
+    /// if it is a slow client that sends no pings.
     slow_ping: Option<Duration>,
     slow: bool,
 }
 
 impl AppClient {
-    /// Creates the client with the index `place`.
+    /// Creates a simulated MQTT client. `place` is the client's index among all clients.
     pub(in super::super) fn new(
         scenario: &Scenario,
         seed: Seed,
@@ -131,7 +135,7 @@ impl AppClient {
         self.standing.clone()
     }
 
-    /// Connects and receives messages, again and again until the run ends.
+    /// Connects, receives messages and reconnects in a loop until the run ends.
     pub(in super::super) async fn run(mut self) {
         self.come_in_as(None);
         loop {
@@ -148,10 +152,10 @@ impl AppClient {
         }
     }
 
-    /// Makes the client use another account, and records what the account may read. The client
-    /// loses the session of its previous account.
+    /// Switches the client to another account, and records which topics that account is allowed to
+    /// read. After switching accounts, the client starts with a new MQTT session.
     ///
-    /// * `account`: the new account, or `None` if the client keeps its account.
+    /// * `account`: the MQTT account to switch to. Pass `None` to keep the current account.
     fn come_in_as(&mut self, account: Option<Account>) {
         if let Some(account) = account {
             self.config = self.habits.config(&self.name, &account.user, &account.password);
@@ -184,7 +188,7 @@ impl AppClient {
         }
     }
 
-    /// Handles one connection from its beginning to its end.
+    /// Handles one connection until it closes.
     async fn converse(&mut self, stream: TcpStream) {
         let (mut reader, mut writer) = stream.split();
         self.begin();
@@ -240,8 +244,9 @@ impl AppClient {
         if let Some(publisher) = &mut self.publisher
             && publisher.interrupted((&self.name, &self.doors.node()), &self.record)
         {
-            // The node may already have executed an unacknowledged command. In the old session, the
-            // client would repeat the command, so it begins a new session.
+            // A command was unacknowledged when the connection closed, but the node might already
+            // have executed it. Resuming the old MQTT session would resend the command and could
+            // execute it twice, so the client starts a new session.
             self.client = Client::new(world_now(), self.config.clone());
         }
         let fact = Fact::Disconnected { client: self.name.clone() };
@@ -285,8 +290,9 @@ impl AppClient {
         self.client.is_connected() && self.in_force && !self.standing.is_resting()
     }
 
-    /// Makes the client follow the simulator's latest instruction. If the client must disconnect,
-    /// returns how it ends the connection.
+    /// Checks whether the simulator wants the client to work normally, stop reading or disconnect,
+    /// and updates the client accordingly. If the client must disconnect, returns the way in which
+    /// it should close the connection.
     fn told(&mut self) -> Option<Parting> {
         if self.standing.is_resting() {
             for (at, _) in &mut self.owed {
@@ -312,20 +318,21 @@ impl AppClient {
     }
 
     /// Executes the client's planned actions that are due. If the client must disconnect, returns
-    /// how it ends the connection.
+    /// the way in which it should close the connection.
     async fn do_what_is_due(&mut self, writer: &mut TcpWriter) -> Option<Parting> {
         let now = virtual_now();
         if self.slow {
             if self.slow_ping.is_some_and(|at| at <= now) {
                 self.slow_ping = Some(now + self.habits.ping_every());
-                // While the client reads nothing, it cannot notice a broken connection, so errors
-                // are ignored.
+                // Ignore write errors. The client will notice a broken connection when it resumes
+                // reading from its socket.
                 let _ = MadsimRuntime::timeout(PATIENCE, writer.write_all(&PINGREQ)).await;
             }
         } else {
             self.client.handle_timeout(world_now());
             while let Some((_, packet_id)) = self.owed.pop_front_if(|(at, _)| *at <= now) {
-                // If the acknowledgement fails, the node sends the message again.
+                // An error is ignored: if the PUBACK cannot be sent, the node redelivers the
+                // message.
                 let _ = self.client.acknowledge(world_now(), packet_id);
             }
             self.speak(now);
@@ -347,8 +354,9 @@ impl AppClient {
             let scope = self.account.sees.trim_end_matches('#');
             let who = (self.name.as_str(), &*self.doors.node());
             let (publish, qos) = publisher.speak(scope, who, &self.record);
-            // If the client's queue is full, the client drops its oldest message, which it has
-            // already sent.
+            // It is safe to ignore an error here. An error means that the client dropped an older
+            // message because its send queue was full. The simulator has already recorded that
+            // message as sent.
             let _ = self.client.publish(world_now(), publish, qos);
             self.settle();
         }
@@ -389,7 +397,8 @@ impl AppClient {
         self.take_events();
     }
 
-    /// Handles the events of the connection. Returns `false` when the connection has ended.
+    /// Handles the pending events of the MQTT connection. Returns `false` when the connection has
+    /// ended.
     fn take_events(&mut self) -> bool {
         while let Some(event) = self.client.poll_event() {
             match event {
@@ -475,7 +484,7 @@ impl AppClient {
         self.settle();
     }
 
-    /// Reports to the simulator whether the node has answered all requests of the client.
+    /// Reports to the simulator whether the node has responded to all of the client's requests.
     fn settle(&self) {
         let settled = self.client.is_connected()
             && self.in_force
@@ -525,7 +534,7 @@ impl AppClient {
     }
 }
 
-/// Converts a received MQTT message for the checkers.
+/// Converts a received MQTT message into the format that the checkers use.
 pub(super) fn message_of(publish: &Publish) -> Message {
     let dup = match publish.delivery {
         Delivery::AtMostOnce => false,

@@ -1,6 +1,6 @@
-//! Selects the node to which an MQTT client connects. A client connects either to the same node
-//! each time, or to a random node. If a node does not accept the client, the client tries the next
-//! node.
+//! Selects the node to which an MQTT client connects. A client either always connects to the same
+//! node, or picks a random node for each connection. If a node does not accept the client, the
+//! client tries the next node.
 
 use std::net::SocketAddr;
 
@@ -10,20 +10,21 @@ use crate::dice::{Dice, Seed};
 #[derive(Debug)]
 pub(in super::super) struct Doors {
     servers: Vec<SocketAddr>,
-    /// The index of the node to which the client has last tried to connect.
+    /// Index of the node that the client most recently tried to connect to.
     place: usize,
     anywhere: bool,
-    /// True if the node at `place` has not accepted the client yet.
+    /// True if the client's latest connection attempt has not succeeded yet.
     refused: bool,
     dice: Dice,
 }
 
 impl Doors {
-    /// Creates the list of nodes for the client with the index `place`. The index also determines
-    /// the first node to which the client connects.
+    /// Creates the node selector for one MQTT client. `place` is this client's index in the list of
+    /// all simulated MQTT clients. Client 0 tries the first node, client 1 the second, and so on,
+    /// which spreads the clients across the nodes.
     ///
-    /// * `servers`: the MQTT addresses of the nodes, at least one.
-    /// * `anywhere`: whether the client selects a random node for each connection.
+    /// * `servers`: the MQTT addresses of the nodes. The list must not be empty.
+    /// * `anywhere`: if true, the client picks a random node each time it connects.
     pub(in super::super) fn new(
         seed: Seed,
         place: u32,
@@ -37,7 +38,8 @@ impl Doors {
 
     /// Returns the address for the client's next connection.
     ///
-    /// * `core`: the allowed addresses, or an empty list if all addresses are allowed.
+    /// * `core`: the addresses of the nodes that the client is allowed to connect to. An empty list
+    ///   means no restriction.
     pub(super) fn next(&mut self, core: &[SocketAddr]) -> SocketAddr {
         let drawn = self.dice.index(self.servers.len());
         if self.refused {
@@ -52,14 +54,14 @@ impl Doors {
         self.servers[self.place]
     }
 
-    /// Returns a text for the trace with the name of the client's node. If there is only one node,
-    /// the text is empty.
+    /// Returns a suffix such as " to n2", which names the client's node in trace messages. Returns
+    /// an empty string if the cluster has only one node.
     pub(super) fn told(&self) -> String {
         let several = self.servers.len() > 1;
         if several { format!(" to n{}", self.place + 1) } else { String::new() }
     }
 
-    /// Returns the name of the node to which the client has last tried to connect.
+    /// Returns the name of the node that the client most recently tried to connect to.
     pub(super) fn node(&self) -> String {
         format!("n{}", self.place + 1)
     }
@@ -69,7 +71,9 @@ impl Doors {
         self.refused = false;
     }
 
-    /// Returns whether `core` names some nodes, but not the client's node.
+    /// Returns `true` if the client is no longer allowed to use its current node and must switch to
+    /// another. The argument lists the node addresses that the client is allowed to connect to. An
+    /// empty list allows all nodes.
     pub(super) fn is_outside(&self, core: &[SocketAddr]) -> bool {
         !core.is_empty() && !core.contains(&self.servers[self.place])
     }

@@ -1,4 +1,4 @@
-//! Selects the random behaviour of a simulated MQTT client. Each client has its own random
+//! Randomly chooses how a simulated MQTT client behaves. Each client has its own random number
 //! generator.
 
 use std::ops::Range;
@@ -10,33 +10,34 @@ use scenario::Scenario;
 use super::Part;
 use crate::dice::{Dice, Seed};
 
-/// How long a client waits for a CONNACK, for a PINGRESP or for the end of a write.
+/// How long a client waits for a CONNACK, for a PINGRESP, or for a socket write to complete.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 /// How long a node must keep the session of a disconnected client, in seconds.
 const SESSION_S: u32 = 86_400;
-/// The possible keep-alive times of a client, in seconds. A node closes a silent connection after
-/// one and a half times the keep-alive time.
+/// The possible keep-alive times of a client, in seconds. A node closes a connection if the client
+/// sends nothing for 1.5 times the keep-alive time.
 const KEEP_ALIVES_S: [u16; 3] = [5, 8, 15];
 /// The possible values of the MQTT 5.0 property Receive Maximum.
 const RECEIVE_MAXIMA: [u16; 3] = [1, 3, 20];
-/// Delay of an acknowledgement that a client sends late.
+/// Range of delays that a client uses when it acknowledges a message late.
 const HELD_FOR: Range<Duration> = Duration::from_millis(100)..Duration::from_secs(6);
-/// Share of connections that a client ends with a DISCONNECT.
+/// Probability that a client sends a DISCONNECT when it leaves.
 const POLITE: f64 = 0.5;
-/// Share of connections without a DISCONNECT that the client also leaves open.
+/// If a client leaves without a DISCONNECT, this is the probability that it also leaves its TCP
+/// connection open.
 const SILENT: f64 = 0.5;
-/// Probability that a client still sends pings while it reads nothing.
+/// Probability that a client keeps sending pings after it has stopped reading its socket.
 const PINGS: f64 = 0.5;
 
-/// How a client ends a connection.
+/// The ways in which a client can disconnect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Parting {
     /// The client sends a DISCONNECT and closes the connection.
     Politely,
     /// The client closes the connection without a DISCONNECT.
     Abruptly,
-    /// The client stops sending, but leaves the connection open. The node notices the silence when
-    /// a ping is missing, or when the client connects again.
+    /// The client stops sending, but leaves the connection open. The node detects the abandoned
+    /// connection when the keep-alive expires, or when the client reconnects.
     Silently,
 }
 
@@ -57,8 +58,8 @@ pub(super) struct Habits {
 }
 
 impl Habits {
-    /// Selects a random behaviour for the client with the index `place`. Clients with an even index
-    /// use MQTT 5.0, and the others use MQTT 3.1.1.
+    /// Randomly chooses the behaviour of one client. `place` is the client's index among all
+    /// clients. Clients with an even index use MQTT 5.0, and the others use MQTT 3.1.1.
     pub(super) fn new(scenario: &Scenario, seed: Seed, place: u32, part: Part) -> Self {
         let mut dice = seed.stream(&format!("client app{}", place + 1));
         let clients = &scenario.clients;
@@ -69,8 +70,8 @@ impl Habits {
         let (clean_start, persistent) = match part {
             Part::Listener => (false, true),
             Part::Onlooker { .. } => (true, false),
-            // In MQTT 3.1.1, the flag Clean Session determines both whether a session is new and
-            // whether the node keeps it.
+            // In MQTT 3.1.1, the single Clean Session flag controls two things: discarding the old
+            // session, and not persisting the new one.
             Part::Publisher { .. } => (begins_anew, !begins_anew || place.is_multiple_of(2)),
         };
         Self {
@@ -86,7 +87,8 @@ impl Habits {
         }
     }
 
-    /// Returns the MQTT settings of a client with this account.
+    /// Builds this client's MQTT configuration, using `name` as the client ID and the given
+    /// credentials.
     pub(super) fn config(&self, name: &str, user: &str, password: &str) -> ClientConfig {
         let mut config = ClientConfig::new(self.version, name).account(user, password);
         if self.persistent {
@@ -102,27 +104,27 @@ impl Habits {
         config
     }
 
-    /// Returns the pause between two pings of a client that sends nothing else.
+    /// Returns the interval at which an otherwise idle client sends pings.
     pub(super) fn ping_every(&self) -> Duration {
         Duration::from_secs(self.keep_alive_s.into()) * 3 / 4
     }
 
-    /// Returns how long the client delays its next acknowledgement, usually zero. Every call uses
-    /// the same number of random values.
+    /// Returns how long the client delays its next acknowledgement, usually zero. Each call draws
+    /// exactly two random numbers, even if the delay is zero.
     pub(super) fn hold(&mut self) -> Duration {
         let (holds, time) = (self.dice.chance(self.holds), self.dice.between(&HELD_FOR));
         if holds { time } else { Duration::ZERO }
     }
 
     /// Returns how long the client stays connected. Returns `None` if the client never disconnects
-    /// by itself.
+    /// voluntarily.
     pub(super) fn stay(&mut self) -> Option<Duration> {
         let every = self.away_every.as_ref()?;
         Some(self.dice.between(every))
     }
 
-    /// Selects at random how the client ends its connection. Also returns the pause before the
-    /// client connects again. Every call uses the same number of random values.
+    /// Randomly chooses how the client disconnects. Also returns how long the client waits before
+    /// reconnecting. Each call draws exactly three random numbers, whatever the result.
     pub(super) fn part(&mut self) -> (Parting, Duration) {
         let (polite, silent) = (self.dice.chance(POLITE), self.dice.chance(SILENT));
         let pause = self.dice.between(&self.away_for);
@@ -134,7 +136,7 @@ impl Habits {
         (parting, pause)
     }
 
-    /// Returns whether the client still sends pings while it reads nothing.
+    /// Randomly decides whether the client keeps sending pings while it is not reading its socket.
     pub(super) fn pings_while_slow(&mut self) -> bool {
         self.dice.chance(PINGS)
     }

@@ -1,8 +1,9 @@
-//! Simulates connections that an MQTT client has abandoned without closing them. A pulled network
-//! cable, for example, leaves a connection open.
+//! Simulates connections that an MQTT client has abandoned without closing them. This happens in
+//! real life when, for example, a network cable is unplugged.
 //!
-//! The node must close such a connection when a ping is missing, or when the client connects again.
-//! After a newer connection, the node must not send anything on the old one.
+//! The node must close an abandoned connection when the keep-alive expires, or when the client
+//! reconnects. After the client has reconnected, the node must not send anything on the old
+//! connection.
 
 use std::time::Duration;
 
@@ -19,14 +20,15 @@ use crate::net::{TcpReader, TcpWriter};
 use crate::oracle::{Fact, Message};
 use crate::runtime::{MadsimRuntime, sleep_virtual_until};
 
-/// Maximum number of abandoned connections that one client can have at a time.
+/// An MQTT client can stop using a connection without closing it. This constant limits how many
+/// abandoned connections a client can have at a time.
 pub(super) const LEFTOVERS_MAX: usize = 8;
 
-/// A connection that its client has abandoned without closing it. The simulator still reads the
-/// data that the node sends on this connection.
+/// A connection that an MQTT client no longer uses but has not closed. The simulator keeps reading
+/// any data that the node sends on the abandoned connection.
 pub(super) struct Leftover {
     pub(super) name: String,
-    /// The number of this connection among all connections of the client.
+    /// Sequence number of this connection among the client's connections.
     pub(super) number: u64,
     pub(super) client: Client,
     pub(super) reader: TcpReader,
@@ -36,7 +38,7 @@ pub(super) struct Leftover {
 }
 
 impl Leftover {
-    /// Reads from the abandoned connection until the connection ends.
+    /// Reads from the abandoned connection until it closes.
     pub(super) async fn run(mut self) {
         self.standing.change(|shown| shown.leftovers += 1);
         let mut ear = self.standing.ear();
@@ -55,7 +57,7 @@ impl Leftover {
                 Select3::Second(Ok(bytes)) if !bytes.is_empty() => self.take(&bytes, asked),
                 Select3::First(Err(_)) | Select3::Second(_) => break,
                 Select3::Third(()) => {
-                    // The node answers this ping only if the connection is still open.
+                    // Send a ping to test whether the node still keeps this old connection open.
                     asked = Some(virtual_now());
                     self.ping().await;
                 }
@@ -65,7 +67,8 @@ impl Leftover {
         self.standing.change(|shown| shown.leftovers -= 1);
     }
 
-    /// Handles received data, and reports the data that the node should not have sent.
+    /// Handles bytes that arrive on the client's old connection, and reports any packet that the
+    /// node should not have sent.
     ///
     /// * `asked`: the time of the latest ping on this connection, if any.
     fn take(&mut self, bytes: &[u8], asked: Option<Duration>) {
@@ -90,7 +93,7 @@ impl Leftover {
     }
 
     async fn ping(&mut self) {
-        // If the node has not answered an earlier ping, this call ends the connection.
+        // If an earlier ping has received no response, this call closes the connection.
         self.client.handle_timeout(world_now());
         if let Some(bytes) = self.client.poll_transmit() {
             // The client has abandoned the connection, so errors do not matter.
@@ -98,10 +101,12 @@ impl Leftover {
         }
     }
 
-    /// Reports data that the node should not have sent on this abandoned connection.
+    /// Records an error if the node has sent a PUBLISH or PINGRESP on a connection that the client
+    /// has already replaced.
     ///
-    /// Until the node accepts a newer connection, it may send data on the abandoned one. The node
-    /// may also answer a ping that was sent before the newer connection.
+    /// A node is allowed to keep using a client's old connection until the cluster has accepted the
+    /// new one. A PINGRESP on the old connection is never an error if the client sent the PINGREQ
+    /// before reconnecting.
     fn tell(&self, message: Option<Message>, asked: Option<Duration>) {
         let replaced = self.standing.replaced(self.number);
         let Some(since) = replaced.filter(|since| asked.is_none_or(|at| at > *since)) else {

@@ -1,17 +1,20 @@
 //! Simulates MQTT clients in three roles:
 //!
-//! * A *listener* acts like the program of a customer. A listener keeps its session and subscribes
-//!   to all events at QoS 1.
-//! * An *onlooker* begins a new session with each connection and subscribes to all topics at QoS 0.
-//!   An onlooker must only receive messages that its account may read.
-//! * A *publisher* publishes messages and subscribes to the same topics.
+//! * A client in the *listener* role behaves like a customer's application. The client has a
+//!   persistent session and subscribes to all events at QoS 1.
+//! * An *onlooker* is an MQTT client that always connects with a clean session and subscribes to
+//!   `#` at QoS 0. Despite the wildcard, the client must receive only the messages that its account
+//!   is allowed to read.
+//! * A *publisher* is an MQTT client that publishes messages. Each publisher also subscribes to its
+//!   own topics, so it both sends and receives messages.
 //!
-//! All clients connect again whenever a connection ends. Clients in the same role differ in their
+//! All clients reconnect whenever their connection closes. Clients in the same role differ in their
 //! behaviour, for example in their keep-alive time.
 //!
-//! [`conversation`] implements a client, and [`doors`] selects the node to which the client
-//! connects. [`publisher`] creates the messages that a client publishes. [`leftover`] handles
-//! connections that a client has abandoned without closing them.
+//! The module [`conversation`] implements the client itself. The code that chooses a node for each
+//! connection is in the [`doors`] module. The module [`publisher`] creates the messages that a
+//! client publishes. The module [`leftover`] handles connections that a client has abandoned
+//! without closing them.
 
 mod conversation;
 mod doors;
@@ -36,25 +39,28 @@ use crate::runtime::{Watch, WatchReceiver, WatchSender, held};
 /// The role of a simulated MQTT client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Part {
-    /// The client keeps its session and subscribes to all events at QoS 1.
+    /// The client has a persistent session and subscribes to all events at QoS 1.
     Listener,
-    /// The client begins a new session with each connection and subscribes to all topics at QoS 0.
+    /// The client always connects with a clean session and subscribes to all topics at QoS 0.
     Onlooker {
-        /// True if the client's account belongs to an application without devices, and therefore
-        /// without events.
+        /// True if the client's account belongs to an application that has no devices, and
+        /// therefore produces no events.
         foreign: bool,
     },
-    /// The client publishes messages and subscribes to the same topics.
+    /// The client publishes messages and subscribes to the topics that it publishes on.
     Publisher {
-        /// True if the client's account may use all topics, and not only those of one application.
+        /// True if the client's account has access to all topics, rather than only one
+        /// application's topics.
         wide: bool,
     },
 }
 
 impl Part {
-    /// Returns the role of the client with the index `place`. The first clients are listeners, the
-    /// next ones are onlookers, and the last ones are publishers. Every second onlooker has the
-    /// flag `foreign`, and every second publisher has the flag `wide`.
+    /// Returns the role of a client. `place` is the client's index among all clients. The first
+    /// `clients.count` clients are subscribers with a persistent session. The next
+    /// `clients.transient` clients are subscribers with a clean session. All remaining clients are
+    /// publishers. Half of the clean-session subscribers use the MQTT account of a separate LoRaWAN
+    /// application, which has no devices. Half of the publishers are allowed to use all topics.
     pub(super) fn of(clients: &Clients, place: u32) -> Self {
         let Some(onlooker) = place.checked_sub(clients.count) else { return Self::Listener };
         match onlooker.checked_sub(clients.transient) {
@@ -64,7 +70,8 @@ impl Part {
     }
 }
 
-/// The simulator's current instruction for a client.
+/// How the simulator currently wants an MQTT client to behave: work normally, stay disconnected, or
+/// stop reading.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Mood {
     /// The client connects and reads everything that the node sends.
@@ -72,7 +79,7 @@ pub(super) enum Mood {
     Here,
     /// The client stays disconnected.
     Away,
-    /// The client connects, but reads nothing.
+    /// The client connects, but does not read from its socket.
     Slow,
 }
 
@@ -84,11 +91,13 @@ struct Shown {
     resting: bool,
     /// If this list is not empty, the client connects only to the nodes at these addresses.
     core: Vec<SocketAddr>,
-    /// The account to which the client must change, if any.
+    /// New credentials that the simulator has assigned to the client, and that the client has not
+    /// started using yet.
     account: Option<Account>,
-    /// The number of the latest accepted connection, and the time at which the node accepted it.
+    /// The client's most recent successful connection. The pair holds the connection's sequence
+    /// number and the time at which a node accepted the connection.
     newest: Option<(u64, Duration)>,
-    /// Number of connections that the client has abandoned, but that are still open.
+    /// Number of still-open connections that the client has abandoned.
     leftovers: usize,
 }
 
@@ -120,13 +129,12 @@ impl Standing {
         held(&self.0.shown).subscribed
     }
 
-    /// Returns whether the client is connected and subscribed, and the node has answered all its
-    /// requests.
+    /// Returns whether the client is connected and subscribed, and has no requests in flight.
     pub(super) fn is_settled(&self) -> bool {
         held(&self.0.shown).settled
     }
 
-    /// Makes the client use another account.
+    /// Tells the client to reconnect with the credentials of `account`.
     pub(super) fn set_account(&self, account: Account) {
         self.tell(|shown| shown.account = Some(account));
     }
@@ -138,9 +146,9 @@ impl Standing {
 
     /// Prepares the client for the checks at the end of the run.
     ///
-    /// From now on, the client publishes nothing, acknowledges messages immediately, and does not
-    /// disconnect by itself. The client changes to another node only if `core` does not contain its
-    /// current node.
+    /// From now on, the client stops publishing, acknowledges messages immediately, and never
+    /// disconnects voluntarily. The client must connect to one of the given node addresses. A
+    /// client that is already connected to one of the given addresses stays connected.
     pub(super) fn rest(&self, core: &[SocketAddr]) {
         self.tell(|shown| (shown.resting, shown.core) = (true, core.to_vec()));
     }
@@ -173,13 +181,15 @@ impl Standing {
         held(&self.0.shown).account.take()
     }
 
-    /// Records that a node has accepted the client's connection with this number.
+    /// Records that a node has accepted a connection from the client. `number` is the connection's
+    /// sequence number.
     fn connected(&self, number: u64) {
         held(&self.0.shown).newest = Some((number, virtual_now()));
     }
 
-    /// Returns the time at which a node accepted a newer connection than `number`. Returns `None`
-    /// if there is no newer connection.
+    /// Checks whether connection `number` has been replaced by a newer connection from the same
+    /// client. If the client has reconnected, returns the time at which the client's newest
+    /// connection was accepted. Returns `None` if the client has not reconnected.
     fn replaced(&self, number: u64) -> Option<Duration> {
         let newest = held(&self.0.shown).newest;
         newest.filter(|(newer, _)| *newer > number).map(|(_, since)| since)
@@ -193,7 +203,8 @@ impl Standing {
         change(&mut held(&self.0.shown));
     }
 
-    /// Returns a receiver that is notified of each new instruction for the client.
+    /// Returns a channel receiver that wakes the client whenever the simulator gives it a new
+    /// instruction, for example to disconnect.
     fn ear(&self) -> WatchReceiver<u64> {
         self.0.woken.clone()
     }

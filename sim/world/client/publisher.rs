@@ -1,12 +1,13 @@
 //! Creates the random messages that an MQTT client publishes.
 //!
-//! The topic of a message belongs either to this client alone or to all publishing clients.
-//! Retained messages use different topics than other messages. Some messages are commands that
-//! queue a downlink for a device.
+//! Each simulated publisher has some topics to itself, and shares other topics with all publishers.
+//! Retained and non-retained messages are published on separate topics. Some messages are commands
+//! that queue a downlink for a device.
 //!
-//! Each payload is unique, so that the checkers know the origin of each received message. The node
-//! may have executed a command although the client got no acknowledgement. The client therefore
-//! does not repeat an unacknowledged command on a new connection.
+//! Each payload is unique, so that the checkers can trace every received message back to its
+//! publisher. A node might have executed a downlink command even if the client never received the
+//! PUBACK. To avoid executing a command twice, the client does not resend unacknowledged commands
+//! after it reconnects.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -28,18 +29,21 @@ use crate::oracle::{Answer, Fact, Message};
 
 /// Share of messages that are published at QoS 1 instead of QoS 0.
 const SURELY: f64 = 0.7;
-/// Share of commands that ask the device for an acknowledgement.
+/// Probability that a client asks for a confirmed downlink when it queues a downlink over MQTT.
 const CONFIRMED: f64 = 0.3;
-/// The first part of topics that belong to no application, for clients that may use all topics.
+/// Topic prefix used by clients that have access to all topics. Topics under `plant/` do not belong
+/// to any application.
 const WIDE: &str = "plant/";
-/// The first payload byte of each downlink that an MQTT client queues. Downlinks of the test
-/// operator begin with another byte.
+/// When an MQTT client queues a downlink, the payload starts with this byte. The simulator uses
+/// this first byte to tell whether a downlink was queued by an MQTT client or by the simulated
+/// operator.
 const MARK: u8 = 0xFE;
 
-/// Returns the topic filters that match the messages of publishing clients.
+/// Returns the topic filters with which a publisher subscribes to its own messages and to those of
+/// other publishers. The filters match every topic that the client publishes to.
 ///
-/// * `scope`: the first part of all topics that the account may read.
-/// * `wide`: whether the account may use all topics.
+/// * `scope`: the prefix of all topics that the account is allowed to read.
+/// * `wide`: whether the account has access to all topics.
 pub(super) fn filters(scope: &str, wide: bool) -> Vec<(String, Qos)> {
     let ends: &[&str] =
         if wide { &["#"] } else { &["board/#", "state/#", "device/+/command/down"] };
@@ -47,7 +51,7 @@ pub(super) fn filters(scope: &str, wide: bool) -> Vec<(String, Qos)> {
     ends.iter().map(|end| (format!("{begin}{end}"), Qos::AtLeastOnce)).collect()
 }
 
-/// A command that the node has not acknowledged yet.
+/// A downlink command, published over MQTT, that the node has not acknowledged yet.
 struct Command {
     device: DevEui,
     data: Bytes,
@@ -66,12 +70,12 @@ pub(super) struct Publisher {
     numbers: u32,
     /// Messages that the node has not acknowledged yet, in the order of their first transmission.
     unanswered: Vec<Message>,
-    /// Unacknowledged commands, with the payloads of their messages as keys.
+    /// Unacknowledged downlink commands, keyed by MQTT payload.
     commands: BTreeMap<Bytes, Command>,
 }
 
-/// The random values that determine one message. Every message uses the same number of random
-/// values.
+/// The random choices for one MQTT message, such as its kind, QoS and target device. Every field is
+/// generated for every message, even if the message does not use that field.
 struct Draw {
     kind: u64,
     surely: bool,
@@ -81,9 +85,10 @@ struct Draw {
 }
 
 impl Publisher {
-    /// Creates the publisher for the client with the index `place`.
+    /// Creates the message generator for one client. `place` is the client's index among all
+    /// clients.
     ///
-    /// * `wide`: whether the client may use all topics.
+    /// * `wide`: whether the client has access to all topics.
     /// * `devices`: the devices for which the client can queue downlinks.
     pub(super) fn new(
         scenario: &Scenario,
@@ -105,7 +110,7 @@ impl Publisher {
         }
     }
 
-    /// Plans the first message, unless a message is already planned.
+    /// Schedules the client's first message, unless a message is already scheduled.
     pub(super) fn begin(&mut self, now: Duration) {
         if self.next.is_none() {
             self.next = Some(now + self.dice.between(&self.every));
@@ -169,8 +174,8 @@ impl Publisher {
         Draw { kind, surely, device, confirmed, id: Id::from_random(id) }
     }
 
-    /// Returns the payload of a command that queues a downlink. The payload has the JSON form that
-    /// `integration.proto` of the ChirpStack API defines.
+    /// Returns the payload of a command that queues a downlink. The payload is JSON, in the format
+    /// defined by `integration.proto` in the ChirpStack API.
     fn command(&mut self, device: DevEui, draw: &Draw, record: &Record) -> Bytes {
         let [.., place] = self.place.to_be_bytes();
         let data = Bytes::from([&[MARK, place][..], &self.numbers.to_be_bytes()].concat());
@@ -188,7 +193,7 @@ impl Publisher {
         payload
     }
 
-    /// Records that the node has acknowledged or refused a message.
+    /// Records that the node has acknowledged or rejected a message.
     pub(super) fn answered(
         &mut self,
         publish: &Publish,
@@ -214,15 +219,17 @@ impl Publisher {
         }
     }
 
-    /// Records that the client sends all unacknowledged messages again on a new connection.
+    /// Records a retransmission for each unacknowledged message. The client resends these messages
+    /// when it reconnects.
     pub(super) fn repeats(&self, name: &str, record: &Record) {
         for message in &self.unanswered {
             tell_sent(name, &Message { dup: true, ..message.clone() }, record);
         }
     }
 
-    /// Records that a connection has ended. Returns true if the client would repeat a command in
-    /// the old session, and must therefore begin a new session.
+    /// Records that a connection has ended. Returns `true` if a downlink command is still
+    /// unacknowledged. Resuming the MQTT session would resend the unacknowledged command, which
+    /// might queue the same downlink twice. The client must therefore start a new session.
     pub(super) fn interrupted(&mut self, (name, node): (&str, &str), record: &Record) -> bool {
         if self.commands.is_empty() {
             return false;
@@ -234,7 +241,7 @@ impl Publisher {
         true
     }
 
-    /// Forgets the unacknowledged messages, because the client changes to another account.
+    /// Discards the unacknowledged messages. Called when the client switches to another account.
     pub(super) fn forget(&mut self) {
         self.unanswered.clear();
     }

@@ -1,7 +1,8 @@
 //! Tracks whether a simulated node is a member of the cluster, and handles nodes that leave.
 //!
-//! A node stops when the cluster has removed it, and the simulator then empties its disk. The
-//! removal of a node is a violation, unless a fault has asked for it.
+//! A node shuts down when the cluster removes it, and the simulator then wipes the node's disk. If
+//! the cluster removes a node that the scenario did not ask it to remove, the simulator reports a
+//! violation.
 
 use std::time::Duration;
 
@@ -18,42 +19,46 @@ use crate::running::Running;
 use crate::runtime::{MadsimRuntime, held, sleep_virtual};
 use crate::sometimes;
 
-/// Shows whether a node belongs to the cluster, from the simulator's point of view.
+/// A node's cluster membership status, as the simulator sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// The node is a member of the cluster, even if it is switched off.
+    /// The node is a member of the cluster. A node remains a member even while it is down.
     #[default]
     Member,
-    /// An API call to remove the node from the cluster was made, or will be made soon.
+    /// The simulator has asked the API to remove the node from the cluster, or is about to ask.
     Going,
-    /// The node is not a member of the cluster, and its data is deleted. The node can only join the
-    /// cluster again as a new member with the same name.
+    /// The node is no longer a member of the cluster, and its disk has been wiped. If the node
+    /// rejoins the cluster, it does so as a new member, under the same name.
     Outside,
 }
 
-/// Shows whether a removed node forms a separate one-node cluster.
+/// Tracks whether a removed node runs as a separate one-node cluster.
 ///
-/// After its removal, a restarted node can form a cluster that consists only of itself. The node
-/// stays in its own cluster until the test operator tells it to join the main cluster. The checkers
-/// know only the main cluster, so gateways and clients must not reach the separate node. A node in
-/// a separate cluster therefore listens on other ports than usual.
+/// When a removed node restarts, it might create a new cluster in which it is the only member. The
+/// node stays in its one-node cluster until the simulator, acting as the operator, tells it to join
+/// the main cluster. The invariant checkers observe only the cluster under test, so a node that has
+/// formed its own cluster must get no simulated traffic. To keep simulated traffic away, a removed
+/// node uses different ports while it runs as a one-node cluster. The simulated gateways and MQTT
+/// clients do not know these ports.
 #[derive(Default)]
 pub(super) enum Lone {
-    /// The node forms no separate cluster, and joins the main cluster at its next start.
+    /// The node does not create a cluster of its own. At its next boot, the node joins the existing
+    /// cluster.
     #[default]
     Never,
-    /// The node will form a separate cluster after the simulator has emptied its disk.
+    /// The node will create a one-node cluster after the simulator has wiped its disk.
     Next,
-    /// The node forms a separate cluster. The variant contains a handle to the node, if the node is
-    /// running.
+    /// The node runs as a separate one-node cluster. The variant contains a handle to the node, if
+    /// the node is running.
     Now(Option<Running>),
-    /// The node has left its separate cluster, and will join the main cluster after the simulator
-    /// has emptied its disk.
+    /// The node has left its one-node cluster. The simulator will wipe the node's disk, and the
+    /// node will then rejoin its original cluster.
     Joins,
 }
 
 impl Lone {
-    /// Drops the handle to the separate node, because the node's process has ended.
+    /// Drops the handle to the running node, if `self` contains one. Call this when the node's
+    /// process has exited.
     pub(super) fn leave(&mut self) {
         if let Self::Now(handle) = self {
             *handle = None;
@@ -61,9 +66,12 @@ impl Lone {
     }
 }
 
-/// Offset between the usual port numbers and those of a node in a separate cluster.
+/// When a node forms a separate one-node cluster, the simulator adds this offset to the node's
+/// gateway and MQTT ports. The simulated gateways and clients keep sending to the original ports,
+/// where the node no longer listens.
 const OTHER_DOORS: u16 = 10_000;
-/// Time limit for the API call that tells a separate node to join the main cluster.
+/// Timeout for the API call that tells a node to leave its one-node cluster and join the main
+/// cluster.
 const JOIN_MAX: Duration = Duration::from_secs(15);
 
 impl Machine {
@@ -77,12 +85,12 @@ impl Machine {
         held(&self.0.boot).standing == Standing::Member
     }
 
-    /// Returns whether the node is leaving the cluster and still has its data.
+    /// Returns `true` from the time the node starts to leave the cluster until its disk is wiped.
     pub(in crate::world) fn is_going(&self) -> bool {
         held(&self.0.boot).standing == Standing::Going
     }
 
-    /// Returns whether the node is outside the cluster and has no data.
+    /// Returns whether the node has left the cluster and its disk has been wiped.
     pub(in crate::world) fn is_outside(&self) -> bool {
         held(&self.0.boot).standing == Standing::Outside
     }
@@ -95,7 +103,7 @@ impl Machine {
 
     /// Records that the node is about to leave the cluster.
     ///
-    /// * `alone`: whether the node forms a separate one-node cluster after the removal.
+    /// * `alone`: true if the node should create its own one-node cluster after its removal.
     pub(in crate::world) fn dismiss(&self, alone: bool) {
         let mut boot = held(&self.0.boot);
         boot.standing = Standing::Going;
@@ -103,15 +111,16 @@ impl Machine {
         boot.lone = if alone { Lone::Next } else { Lone::Never };
     }
 
-    /// Returns whether the node is still separate from the main cluster.
+    /// Returns whether the node has formed its own one-node cluster and has not yet rejoined the
+    /// main cluster. A node can form a one-node cluster when it restarts after being removed.
     pub(super) fn is_alone(&self) -> bool {
         matches!(held(&self.0.boot).lone, Lone::Now(_) | Lone::Joins)
     }
 
-    /// Tells a node in a separate cluster to join the main cluster. Does nothing if the node is not
-    /// running in a separate cluster.
+    /// Tells this node to leave its one-node cluster and join the cluster under test. Does nothing
+    /// unless the node is currently running as a one-node cluster.
     ///
-    /// * `member`: the member of the main cluster that the node contacts.
+    /// * `member`: the node to contact, which must belong to the cluster that is being joined.
     pub(in crate::world) async fn have_join(&self, member: &Self) {
         let handle = match &held(&self.0.boot).lone {
             Lone::Now(Some(handle)) => handle.clone(),
@@ -178,7 +187,7 @@ impl Machine {
         }
     }
 
-    /// Records that a removed node is a full member of the cluster again.
+    /// Records that the node has rejoined the cluster as a full member after an earlier removal.
     pub(in crate::world) fn settle_again(&self) {
         let mut boot = held(&self.0.boot);
         if boot.standing != Standing::Outside {
@@ -190,8 +199,8 @@ impl Machine {
         self.0.record.count(|counts| counts.readmitted += 1);
     }
 
-    /// Records that the node has lost its data, so that it can only return as a new member. Does
-    /// nothing if there is only one node.
+    /// Records that the node has lost its data, and must therefore be admitted as a new member if
+    /// it rejoins the cluster. Does nothing if there is only one node.
     pub(super) fn lose_place(&self) {
         if self.0.scenario.nodes.count > 1 {
             let mut boot = held(&self.0.boot);
@@ -199,14 +208,15 @@ impl Machine {
         }
     }
 
-    /// Starts the node now, and again after the simulator has emptied its disk.
+    /// Starts the node. If the simulator later wipes the node's disk, it restarts the node
+    /// automatically.
     pub(in crate::world) fn come_back(&self) {
         held(&self.0.boot).returns = true;
         self.start();
     }
 
-    /// Stops a node that the cluster has removed. Also stores the removal in a file, as the real
-    /// server program does.
+    /// Stops a node that the cluster has removed. Like the production server, this function also
+    /// writes a file to record that the node was removed.
     pub(super) async fn end_as_removed(&self, handle: Running) {
         let inner = &self.0;
         inner.record.note(&inner.name, "was told that it is no member any more");
@@ -232,22 +242,22 @@ impl Machine {
         (boot.handle, boot.failed) = (None, true);
     }
 
-    /// Records that the node returns as a new member of the cluster. The supervisor then empties
-    /// the node's disk and restarts the node.
+    /// Records that the node is giving up its old membership in order to rejoin the cluster as a
+    /// new member. The supervisor then wipes the node's disk and restarts the node.
     pub(super) fn return_anew(&self) {
         self.0.record.note(&self.0.name, "returns as a new member");
         let mut boot = held(&self.0.boot);
         (boot.removed, boot.returns) = (true, true);
     }
 
-    /// Empties the disk of a removed node. The real server program would move the old data to
-    /// another folder instead.
+    /// Wipes the disk of a node that has been removed from the cluster. In production, the server
+    /// does not delete a removed node's data, but moves it to another folder.
     pub(super) async fn set_aside(&self) {
         let inner = &self.0;
         crate::runtime::kill(inner.id);
         sleep_virtual(CLOSES_FILES).await;
         if !held(&inner.boot).removed {
-            // A fault has ended the process in the meantime, so the disk is not emptied.
+            // An injected fault has killed the node in the meantime, so do not wipe its disk.
             return;
         }
         inner.disk.process_died();
@@ -279,7 +289,8 @@ impl Machine {
         };
         let keeps_intent = is_removed || !departs;
         if is_removed {
-            // The operator has removed a dead node, and with it the uplinks that waited there.
+            // The node was down when the operator removed it from the cluster. Any uplinks buffered
+            // on its disk might therefore never be committed.
             self.tell_frames_lost();
         }
         inner.outside.set_aside(keeps_intent);

@@ -6,26 +6,26 @@ use super::Record;
 use crate::runtime::held;
 
 impl Record {
-    /// Returns the names of the nodes that vote, according to the newest applied log entry.
+    /// Returns the names of the Raft voters, according to the latest applied log entry.
     pub fn voters(&self) -> Vec<String> {
         held(&self.0).roster.voting()
     }
 
-    /// Returns whether the nodes have formed a new cluster during the run. A new cluster has no
-    /// subscriptions, so MQTT clients can miss events.
+    /// Returns whether the nodes have formed a new cluster during the run. Subscriptions do not
+    /// carry over to a new cluster, so MQTT clients can miss events until they subscribe again.
     pub fn founded_anew(&self) -> bool {
         held(&self.0).foundings > 1
     }
 
-    /// Records the identifier of a cluster, from which event identifiers are computed.
+    /// Records a cluster's ID, which the simulator needs in order to compute event IDs.
     pub fn introduce_cluster(&self, cluster: [u8; 16]) {
         let mut inner = held(&self.0);
         inner.foundings += 1;
         inner.clusters.push(cluster);
     }
 
-    /// Records the state with which a node starts. The cluster of this state may have been made out
-    /// of the data of a lost cluster.
+    /// Records the replicated state with which a node boots. After a disaster recovery, the node
+    /// boots into a new cluster that was created from the old cluster's data.
     pub(in crate::world) fn start_with(&self, node: &str, state: &State) {
         let mut inner = held(&self.0);
         inner.ledgers.start(node, state);

@@ -1,5 +1,5 @@
-//! Records the frames in the datagrams that gateways send to nodes. Also records which uplinks the
-//! nodes acknowledge to the gateways.
+//! Records the frames in the datagrams that gateways send to nodes. The module also tracks which of
+//! these frames a node has confirmed with a PUSH_ACK.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -13,15 +13,15 @@ use crate::net::{Delivered, Sent};
 use crate::oracle::{Fact, Reading};
 use crate::runtime::held;
 
-/// Maximum number of unacknowledged uplinks that the simulator remembers.
+/// Maximum number of uplinks in the simulator's list of outstanding PUSH_ACKs.
 const AWAITED_MAX: usize = 1_024;
 
-/// The uplinks that no node has acknowledged yet, oldest first. Each uplink is stored with the
-/// gateway's address and the token of the PUSH_DATA.
+/// The uplinks for which no node has sent a PUSH_ACK yet, oldest first. Each uplink is stored with
+/// the gateway's address and the token of the PUSH_DATA.
 pub(super) type Awaited = VecDeque<((SocketAddr, u16), Reading)>;
 
 impl Record {
-    /// Records a device's frame that the simulated attacker has intercepted.
+    /// Records that the simulated attacker has intercepted a frame from a device.
     pub fn overheard(&self, gateway: GatewayEui, tmst: u32, phy_payload: &Bytes) {
         held(&self.0).witness.overheard(gateway, tmst, phy_payload);
     }
@@ -31,7 +31,8 @@ impl Record {
         let Ok(Upward::PushData(head, push)) = parse_upward(sent.payload) else { return };
         let mut inner = held(&self.0);
         for rxpk in push.rxpks {
-            // Without a counter value, a node cannot tell the gateway when to send an answer.
+            // Skip frames that have no gateway timestamp (`tmst`), because a node cannot schedule a
+            // downlink for them.
             let Some(tmst) = rxpk.tmst else { continue };
             inner.witness.overheard(head.gateway, tmst, &rxpk.phy_payload);
             if let Some(reading) = inner.witness.reading_of(&rxpk.phy_payload).cloned() {
@@ -50,15 +51,17 @@ impl Record {
         }
     }
 
-    /// Records the frames in a datagram that has arrived at a node. The network may have damaged
-    /// the frame's counter value `tmst`, and the node then answers at a wrong time.
+    /// Records the frames in a datagram that has arrived at a node. The network might have
+    /// corrupted an uplink's gateway timestamp (`tmst`), in which case the node schedules the reply
+    /// for the wrong time.
     pub fn told_to_node(&self, delivered: &Delivered<'_>) {
         held(&self.0).witness.forged(delivered.at, delivered.payload);
     }
 }
 
 impl Inner {
-    /// Records each uplink that a node acknowledges with a PUSH_ACK to a gateway.
+    /// Checks whether a node's datagram is a PUSH_ACK. If so, the method records that the node has
+    /// received the uplinks in the matching PUSH_DATA.
     pub(super) fn acknowledged(&mut self, node: &str, sent: &Sent<'_>) {
         let Ok(Downward::PushAck { token }) = parse_downward(sent.payload) else { return };
         let acknowledged =

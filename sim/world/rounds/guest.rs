@@ -1,5 +1,5 @@
-//! An MQTT client that does nothing by itself. Its owner tells it each step, and waits for the
-//! result.
+//! A scripted MQTT client that takes no action of its own. The calling test performs each step,
+//! such as subscribing or publishing, through a method that waits for the result.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,10 +12,11 @@ use crate::clocks::virtual_now;
 use crate::net::{TcpReader, TcpStream, TcpWriter};
 use crate::runtime::MadsimRuntime;
 
-/// Time limit for an answer of a node.
+/// Timeout for a response from a node.
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 
-/// One connection to a node. Dropping it closes the connection without a DISCONNECT.
+/// An MQTT connection to a node. Dropping a `Guest` closes the connection without sending a
+/// DISCONNECT.
 pub(super) struct Guest {
     client: Client,
     reader: TcpReader,
@@ -29,7 +30,7 @@ pub(super) struct Guest {
 }
 
 impl Guest {
-    /// Connects; `None` if the node does not accept the client in time.
+    /// Connects to a node. Returns `None` if the node does not accept the client in time.
     pub(super) async fn connect(node: SocketAddr, config: ClientConfig) -> Option<Self> {
         let stream = MadsimRuntime::timeout(PATIENCE, TcpStream::connect(node)).await;
         let (reader, writer) = stream.ok()?.ok()?.split();
@@ -39,26 +40,28 @@ impl Guest {
         guest.until(PATIENCE, |guest| guest.client.is_connected()).await.then_some(guest)
     }
 
-    /// Subscribes at QoS 2; `None` without a SUBACK in time.
+    /// Subscribes to a topic filter at QoS 2. Returns `None` if no SUBACK arrives in time.
     pub(super) async fn subscribe(&mut self, filter: &str) -> Option<()> {
         let before = self.subacks;
         self.client.subscribe(world_now(), &[(filter, Qos::ExactlyOnce)]).ok()?;
         self.until(PATIENCE, |guest| guest.subacks > before).await.then_some(())
     }
 
-    /// Publishes; `None` without an acknowledgement in time.
+    /// Publishes a message. Returns `None` if the message needs an acknowledgement and none arrives
+    /// in time.
     pub(super) async fn publish(&mut self, topic: &str, text: &str, qos: Qos) -> Option<()> {
         let publish = Publish::new(topic.parse().ok()?, text.to_owned());
         self.client.publish(world_now(), publish, qos).ok()?;
         self.until(PATIENCE, |guest| guest.client.unacknowledged() == 0).await.then_some(())
     }
 
-    /// How often a message with this payload has arrived.
+    /// Returns how many received messages have this payload.
     pub(super) fn times(&self, text: &str) -> usize {
         self.heard.iter().filter(|one| *one == text).count()
     }
 
-    /// Talks with the node until `is_done`, for at most `limit`. Returns whether it is done.
+    /// Exchanges packets with the node until the predicate `is_done` holds, the connection closes,
+    /// or `limit` has elapsed. Returns whether the predicate was satisfied.
     pub(super) async fn until(&mut self, limit: Duration, is_done: impl Fn(&Self) -> bool) -> bool {
         let end = virtual_now() + limit;
         loop {

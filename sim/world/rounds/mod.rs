@@ -1,8 +1,10 @@
-//! Transient MQTT clients on all nodes that check the broker step by step (invariant S19).
+//! Tests the MQTT broker by running the same client script again and again (invariant S19). The
+//! test clients connect to all nodes, and do not use persistent sessions.
 //!
-//! One *resident* stays connected to each node, with a will, and exchanges QoS 2 messages with the
-//! others through all faults. While no fault is active, further clients try a new route, a
-//! take-over and a shared subscription.
+//! One long-lived client (a *resident*) connects to each node and registers an MQTT will message.
+//! These long-lived clients keep exchanging QoS 2 messages with each other, even during faults.
+//! While no fault is active, short-lived clients test session takeover, shared subscriptions, and
+//! whether new subscriptions reach the other nodes.
 
 mod guest;
 
@@ -21,17 +23,17 @@ use crate::marks::Mark;
 use crate::runtime::{held, sleep_virtual};
 use crate::sometimes;
 
-/// Time for which each resident reads in one round.
+/// Time that each long-lived MQTT client spends receiving messages in each test round.
 const LISTENS: Duration = Duration::from_millis(100);
-/// Time after a fault until the cluster must work as usual.
+/// Time that the cluster is given to return to normal after a fault ends.
 const CALM_AFTER: Duration = Duration::from_secs(8);
 
-/// A client that stays connected to one node.
+/// A long-lived MQTT client that stays connected to one node.
 struct Resident {
     name: String,
     node: usize,
     guest: Guest,
-    /// The round in which the resident connected.
+    /// Sequence number of the test round in which this client connected.
     since: usize,
 }
 
@@ -43,12 +45,14 @@ struct Rounds {
     calm_from: Duration,
 }
 
-/// Plays rounds until shortly before the scenario's duration is over, then checks the residents.
+/// Tests the MQTT broker in repeated rounds, until shortly before the scenario's `duration` has
+/// elapsed. Some clients stay connected throughout the test, and the messages that they have
+/// received are checked at the end.
 pub(super) async fn play(world: Arc<World>, account: Account) {
     let end = virtual_now() + world.scenario.duration.0.saturating_sub(PATIENCE);
     let mut rounds =
         Rounds { world, account, residents: Vec::new(), round: 0, calm_from: Duration::ZERO };
-    // The new account needs a moment to reach all nodes.
+    // Wait until the newly created MQTT account has been replicated to all nodes.
     sleep_virtual(Duration::from_secs(1)).await;
     while virtual_now() < end {
         rounds.round += 1;
@@ -91,9 +95,10 @@ impl Rounds {
         virtual_now() >= self.calm_from
     }
 
-    /// Connects a client to the node with this index, counted round the cluster.
+    /// Connects an MQTT client to a node. `node` is an index into the list of nodes, and wraps
+    /// around if it is too large.
     ///
-    /// * `will`: the topic of the client's will, whose payload is the client's name.
+    /// * `will`: the topic of the client's will message. The will's payload is the client's name.
     async fn connect(&self, node: usize, name: &str, will: Option<&str>) -> Option<Guest> {
         let version = if self.round.is_multiple_of(2) { Version::V5 } else { Version::V311 };
         let mut config =
@@ -111,7 +116,7 @@ impl Rounds {
         Guest::connect(machines[node % machines.len()].socket(PORT_MQTT), config).await
     }
 
-    /// Connects a resident to each node that has none.
+    /// Connects a new long-lived client to each node that does not currently have one.
     async fn move_in(&mut self) {
         for node in 0..self.world.machines.len() {
             let name = format!("resident{}", self.residents.len());
@@ -150,8 +155,9 @@ impl Rounds {
         Some(reader.until(PATIENCE, |guest| guest.heard.len() == 5).await)
     }
 
-    /// A client connects to a second node, and then loses that connection. Each of its two wills
-    /// must arrive once.
+    /// Tests session takeover: a client with a will reconnects through a different node, and then
+    /// drops the new connection. A subscriber must receive exactly two will messages: one for the
+    /// connection that was taken over, and one for the dropped connection.
     async fn take_over(&self, node: usize, topic: &str) -> Option<bool> {
         let mut watcher = self.connect(node + 2, "watcher", None).await?;
         watcher.subscribe(topic).await?;
@@ -167,7 +173,8 @@ impl Rounds {
         Some(watcher.heard.len() == 2)
     }
 
-    /// One of two members reads nothing and goes. The other one must get all messages.
+    /// Tests a shared subscription with two subscribers, one of which disconnects without reading
+    /// any message. The subscriber that stays connected must receive every message exactly once.
     async fn share(&self, node: usize, topic: &str) -> Option<bool> {
         let mut stays = self.connect(node, "stays", None).await?;
         let mut goes = self.connect(node + 1, "goes", None).await?;
@@ -184,7 +191,8 @@ impl Rounds {
         Some(texts.iter().all(|text| stays.times(text) == 1))
     }
 
-    /// Finds what is wrong with the messages that a resident has received.
+    /// Checks the messages that a long-lived client has received, and describes the first error
+    /// found, if any.
     fn judge(&self, Resident { name, guest, since, .. }: &Resident) -> Option<String> {
         let mut newest = BTreeMap::new();
         for (sender, round) in guest.heard.iter().filter_map(|text| numbered(text)) {
@@ -207,7 +215,7 @@ impl Rounds {
     }
 }
 
-/// Splits a resident's message into its sender and its round.
+/// Parses the payload of a test message into the sender's name and the number of the test round.
 fn numbered(text: &str) -> Option<(&str, usize)> {
     let (sender, round) = text.split_once(' ')?;
     Some((sender, round.parse().ok()?))

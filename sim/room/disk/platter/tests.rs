@@ -12,8 +12,8 @@ fn content(platter: &mut Platter, file: Inode) -> Vec<u8> {
     platter.read(file, 0, None).unwrap().to_vec()
 }
 
-/// Simulates a power cut with each of 400 seeds. Returns how often each content of the file `f` was
-/// the result.
+/// Simulates a power cut 400 times, each time with a different seed. Reads the file `f` after each
+/// power cut, and returns how often each distinct result occurred.
 fn outcomes(prepare: impl Fn(&mut Platter)) -> BTreeMap<Option<Vec<u8>>, u32> {
     let mut seen = BTreeMap::new();
     for seed in 0..400 {
@@ -170,8 +170,8 @@ fn a_stray_write_that_no_fsync_covers_is_lost_torn_or_astray_and_never_in_its_pl
     let mut struck: Vec<Vec<usize>> =
         all.map(|bytes| (0..4).filter(|sector| bytes[sector * 512] == 9).collect()).collect();
     struck.sort();
-    // The disk has stored the write at the wrong offset 512 or 1,024. Each of the two written
-    // sectors may have become durable or not.
+    // The write was meant for offset 0, but the fault has redirected it to offset 512 or 1,024. The
+    // write spans two sectors, and the power cut can lose either sector or both.
     let first = *struck.iter().flatten().min().unwrap();
     assert!(first == 1 || first == 2, "{struck:?}");
     let second = first + 1;

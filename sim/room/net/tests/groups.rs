@@ -1,14 +1,14 @@
-//! Tests multicast in the simulated network. Each member of a group gets a datagram over its own
-//! link.
+//! Tests multicast in the simulated network. Each member of a multicast group receives its copy of
+//! a datagram over a separate link.
 
 use super::*;
 
 const GROUP: Ipv4Addr = Ipv4Addr::new(230, 1, 1, 1);
 const PORT: u16 = 45_900;
 
-/// Starts three hosts, and lets the hosts with a number in `joined` join a multicast group. Then
-/// host 1 sends ten datagrams to the group, over links that `change` has prepared. Returns the
-/// numbers of the datagrams that each host has received.
+/// Starts hosts 1 to 3. The `joined` argument specifies which hosts join the multicast group. The
+/// `change` closure configures the network. Host 1 then sends ten datagrams to the multicast group.
+/// Returns, for each host, the sequence numbers of the datagrams that it received.
 fn beacons(
     seed: u64,
     joined: &'static [u8],

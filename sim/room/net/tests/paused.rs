@@ -154,8 +154,9 @@ fn a_paused_host_that_loses_power_takes_no_leave_of_its_peers() {
         let stream = one.spawn(TcpStream::connect(address(2, 1_883))).await.unwrap().unwrap();
         let (mut reader, mut writer) = stream.split();
         Handle::current().pause(two.id());
-        // The arriving bytes wake the task on host 2. This task cannot run yet, because its host is
-        // paused.
+        // The incoming data makes the echo server's task runnable, but the task cannot run while
+        // its host is paused. The test then cuts the host's power while that task is still in the
+        // scheduler's queue.
         writer.write_all(b"hello").await.unwrap();
         ms(10).await;
         net.announce_death(two.id(), Death::Power);

@@ -1,8 +1,9 @@
-//! Tests streams that end because of a firewall, a link that loses all segments, or a dead machine.
+//! Tests TCP connections that are broken by a firewall, a link that drops all segments, or a dead
+//! machine.
 
 use super::*;
 
-/// Lets a host accept connections and keep them open without reading from them.
+/// Spawns a task on `host` that accepts connections and keeps them open without reading from them.
 fn accept_all(host: &NodeHandle) -> Shared<Vec<(IpAddr, TcpStream)>> {
     let accepted: Shared<Vec<_>> = Shared::default();
     let out = Arc::clone(&accepted);
@@ -19,8 +20,8 @@ async fn call(host: &NodeHandle) -> io::Result<TcpStream> {
     host.spawn(TcpStream::connect(address(2, 1_883))).await.unwrap()
 }
 
-/// Starts a task that reads from a connection until an error occurs. The result contains this error
-/// and its virtual time.
+/// Starts a task that reads from a connection until an error occurs. When the read fails, its error
+/// kind and the simulated time are stored in the returned `Option`.
 fn reading(host: &NodeHandle, mut reader: TcpReader) -> Shared<Option<(io::ErrorKind, Duration)>> {
     let ended: Shared<Option<_>> = Shared::default();
     let out = Arc::clone(&ended);
@@ -41,7 +42,8 @@ fn a_middlebox_resets_every_stream_of_a_host_at_both_ends_and_no_other() {
         let (from_one, from_three) = (call(&one).await.unwrap(), call(&three).await.unwrap());
         let to_itself = call(&two).await.unwrap();
         ms(10).await;
-        // Cut both links between the hosts, so that the reset cannot come from the other host.
+        // Block all packets between the two hosts. `reset_streams` resets both ends of each
+        // connection directly, without sending packets, so it must work even on a blocked link.
         net.cut(one.id(), two.id());
         net.cut(two.id(), one.id());
         let calling = one.spawn(TcpStream::connect(address(2, 1_883)));

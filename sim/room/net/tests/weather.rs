@@ -1,9 +1,11 @@
-//! Tests that links recover completely after a disturbance. Also tests that the functions that
-//! observe the traffic see all of it and change nothing.
+//! Tests that links recover completely when a network fault is removed. The faults are described by
+//! `Noise` values, and include packet loss and extra latency. Also tests that the traffic observers
+//! (taps) see all traffic and do not change it.
 
 use super::*;
 
-/// Returns the quality of the links between three hosts after a call of `story`.
+/// Creates a network of three hosts and lets the given closure modify it. Returns the loss rate,
+/// latency and other properties of a fixed selection of six links.
 fn links(story: impl FnOnce(&Net, [NodeId; 3])) -> Vec<Quality> {
     run(1, async move {
         let net = Net::start();
