@@ -1,5 +1,6 @@
-//! Measures the steps of an MQTT message of 100 bytes: the codec, the topic index, and the whole
-//! way through the broker from a publisher's bytes to the bytes for its subscribers.
+//! Benchmarks the handling of an MQTT message with a 100-byte payload. Separate benchmarks cover
+//! the codec, the topic index and end-to-end delivery. The delivery benchmark measures how long the
+//! broker takes to read a PUBLISH packet and write it to every subscriber.
 
 use std::hint::black_box;
 
@@ -13,7 +14,7 @@ use node::broker::{Broker, BrokerConfig, BrokerView};
 use node::{Effect, Origin, StreamId};
 use tests::loopback::Loopback;
 
-/// A SUBSCRIBE of MQTT 3.1.1 for `site/#` at QoS 0.
+/// An MQTT 3.1.1 SUBSCRIBE packet for `site/#` at QoS 0.
 const SUBSCRIBE: &[u8] = b"\x82\x0b\0\x01\0\x06site/#\0";
 
 fn message() -> Publish {
@@ -52,7 +53,8 @@ fn index(criterion: &mut Criterion) {
     });
 }
 
-/// Takes the broker's bytes as the network would, and returns the number of writes.
+/// Mocks the network: discards the bytes that the broker wants to write, and tells the broker that
+/// they were sent. Returns the number of writes.
 fn drain(broker: &mut Broker, view: BrokerView<'_>) -> u64 {
     let mut writes = 0;
     while let Some(Effect::Write { stream, bytes }) = broker.poll_effect() {

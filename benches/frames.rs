@@ -1,5 +1,5 @@
-//! Measures how long it takes to parse, to verify and to decrypt an uplink with 20 bytes of
-//! payload. The goal is 1.5 us in total.
+//! Measures how long it takes to parse, verify and decrypt an uplink with a 20-byte payload.
+//! Parsing, verification and decryption together should take at most 1.5 us.
 
 use std::hint::black_box;
 

@@ -1,8 +1,9 @@
-//! Measures how long a node without disk and network takes to process an uplink. The measured time
-//! begins with the PUSH_DATA and ends with the row in the event log. For a confirmed uplink, the
-//! measured time ends with the PULL_RESP. The measured work includes the MIC check, the
-//! deduplication window and the log entry. A second bench measures only how long it takes to apply
-//! the log entries.
+//! Measures how long a node takes to process an uplink, excluding disk and network I/O. Timing
+//! starts when the PUSH_DATA arrives and ends when the node adds the uplink to the event log. For a
+//! confirmed uplink, the benchmark continues until the node sends the acknowledgement in a
+//! PULL_RESP. The measured work includes checking the MIC, deduplicating the uplink, and creating
+//! and applying the Raft log entry. A second benchmark measures only how long it takes to apply the
+//! log entries.
 
 use std::time::Duration;
 
@@ -25,8 +26,9 @@ impl Field {
         Self { loopback, devices, sent: 0 }
     }
 
-    /// Passes one uplink of each device to the node. Advances the node's time by 2 s, so that the
-    /// node decides about the uplinks and answers them.
+    /// Passes one uplink from each device to the node. The method then advances the node's clock by
+    /// 2 s. Two seconds is long enough for the node to deduplicate, commit and, if necessary,
+    /// acknowledge every uplink.
     fn round(&mut self, confirmed: bool) {
         for device in &self.devices {
             let push = device.push(self.sent, confirmed, self.sent.wrapping_mul(10_000));
@@ -52,7 +54,8 @@ fn ingest(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// Measures how long it takes to apply the log entries of one uplink per device.
+/// Measures how fast the state machine applies Raft log entries. The entries contain one uplink
+/// from each device.
 fn apply(criterion: &mut Criterion) {
     let mut loopback = Loopback::new();
     let devices: Vec<_> = (0..DEVICES).map(|number| loopback.add_device(number)).collect();

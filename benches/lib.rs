@@ -1,3 +1,3 @@
-//! Contains the criterion benches `frames` (parse, verify and decrypt a frame) and `ingest` (the
-//! whole node without its disk). The command `make bench` runs these benches. Absolute times depend
-//! on the machine, so compare only the ratios of the results.
+//! Two Criterion benchmarks. The `frames` benchmark parses, verifies and decrypts a frame. The
+//! `ingest` benchmark measures a whole node, excluding disk I/O. The command `make bench` runs
+//! these benches. Absolute times depend on the machine, so compare only the ratios of the results.

@@ -1,5 +1,6 @@
-//! Fills a route table with ten million filters, a tenth of them with a wildcard, and prints its
-//! memory and the times of single operations. An average would hide an insertion that stalls.
+//! Fills an MQTT route table with ten million topic filters, 10% of which contain a wildcard.
+//! Prints the table's memory use and the latency distribution of individual operations. Each
+//! operation is timed separately, because an average would hide an occasional very slow insertion.
 #![allow(clippy::print_stdout, reason = "the figures are the result")]
 
 use std::hint::black_box;
@@ -9,7 +10,8 @@ use mqtt::{RouteTable, TopicFilter, TopicName};
 
 const ROUTES: u64 = 10_000_000;
 
-/// Returns the topic of a device. Consecutive numbers give topics that lie far apart.
+/// Returns the MQTT topic for a device. The device index is hashed, so that consecutive devices do
+/// not get alphabetically ordered topics.
 fn topic(number: u64, last: &str) -> String {
     let mixed = number.wrapping_mul(0x9E37_79B9) & 0xFFFF_FFFF;
     format!("site/{}/{mixed:08x}/{last}", mixed % 1_000)

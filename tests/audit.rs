@@ -1,6 +1,6 @@
-//! Checks events and downlink counter values in the tests that kill nodes. All copies of an event
-//! must be equal, and two different downlink frames must never have the same counter value. A
-//! failed check panics.
+//! Consistency checks for the tests that kill nodes. All copies of an event must be identical. Two
+//! different downlinks to the same DevAddr must never use the same frame counter. A failed check
+//! panics.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -54,12 +54,12 @@ impl Numbers {
         assert_eq!(first.as_slice(), frame, "number {} of {address} is used twice", data.fcnt);
     }
 
-    /// Returns the number of recorded counter values.
+    /// Returns how many distinct pairs of DevAddr and frame counter have been recorded.
     pub fn len(&self) -> usize {
         self.seen.len()
     }
 
-    /// Returns whether the record is empty.
+    /// Returns `true` if no downlinks have been recorded.
     pub fn is_empty(&self) -> bool {
         self.seen.is_empty()
     }

@@ -1,5 +1,6 @@
-//! A simple UDP load balancer for gateways. The balancer sends each datagram to the next node whose
-//! `/health/ready` returns 200, regardless of the datagram's content and sender.
+//! A simple UDP load balancer for gateways. The balancer forwards datagrams round-robin to the
+//! nodes whose `/health/ready` returns 200. The balancer ignores a datagram's content and sender
+//! when it picks a node.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -8,10 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Time between two health checks of a node, and longest time for the answer.
+/// The interval between a node's health checks, and the timeout for each check.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const ANSWER_MAX: Duration = Duration::from_millis(300);
-/// How often a thread checks whether the balancer must stop.
+/// How often each thread checks whether the balancer is shutting down.
 const TICK: Duration = Duration::from_millis(50);
 
 /// A node that receives datagrams from the balancer.
@@ -23,7 +24,7 @@ pub struct Target {
     pub http: SocketAddr,
 }
 
-/// The record of an uplink that the balancer has forwarded.
+/// The time and destination of a forwarded uplink.
 #[derive(Clone, Copy, Debug)]
 pub struct Forwarded {
     /// The time at which the balancer forwarded the uplink.
@@ -36,9 +37,10 @@ struct Shared {
     socket: UdpSocket,
     targets: Vec<Target>,
     ready: Vec<AtomicBool>,
-    /// The node that an operator has taken out of the balancer.
+    /// The node that an operator has excluded from load balancing, if any.
     taken_out: Mutex<Option<usize>>,
-    /// Forwarded uplinks. The map's key is the value of the gateway's counter.
+    /// Forwarded uplinks. Each uplink is keyed by its `tmst` field, the gateway's microsecond
+    /// counter.
     uplinks: Mutex<BTreeMap<u32, Forwarded>>,
     stop: AtomicBool,
 }
@@ -56,7 +58,7 @@ impl std::fmt::Debug for Balancer {
 }
 
 impl Balancer {
-    /// Starts the load balancer. Until its first health check, a node counts as not ready.
+    /// Starts the load balancer. A node is treated as not ready until it has passed a health check.
     pub fn start(at: SocketAddr, targets: Vec<Target>) -> Self {
         let socket = UdpSocket::bind(at).expect("a port for the balancer");
         socket.set_read_timeout(Some(TICK)).expect("a time limit");
@@ -79,7 +81,8 @@ impl Balancer {
         self.address
     }
 
-    /// Sends nothing more to a node, even if it is ready. `None` uses all nodes again.
+    /// Stops forwarding datagrams to `node`, regardless of the node's health checks. Pass `None` to
+    /// let the excluded node receive datagrams again.
     pub fn take_out(&self, node: Option<usize>) {
         *self.shared.taken_out.lock().unwrap_or_else(PoisonError::into_inner) = node;
     }
@@ -89,8 +92,9 @@ impl Balancer {
         self.shared.ready.iter().filter(|ready| ready.load(Ordering::Acquire)).count()
     }
 
-    /// Returns the forwarded uplinks. The map's key is the value of the gateway's counter. The
-    /// result does not contain uplinks that arrived while no node was ready.
+    /// Returns the forwarded uplinks. Each uplink is keyed by its `tmst` field, the gateway's
+    /// microsecond counter. The result does not contain uplinks that arrived while no node was
+    /// ready.
     pub fn uplinks(&self) -> BTreeMap<u32, Forwarded> {
         self.shared.uplinks.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -102,7 +106,7 @@ impl Drop for Balancer {
     }
 }
 
-/// Checks the health of one node until the balancer stops.
+/// Repeatedly checks the health of one node until the balancer stops.
 fn look(shared: &Shared, node: usize) {
     while !shared.stop.load(Ordering::Acquire) {
         let ready = is_ready(shared.targets[node].http).unwrap_or(false);
@@ -138,13 +142,14 @@ fn forward(shared: &Arc<Shared>) {
             let mut uplinks = shared.uplinks.lock().unwrap_or_else(PoisonError::into_inner);
             uplinks.insert(tmst, forwarded);
         }
-        // Sending fails if the node has died. The balancer ignores this error, because it sends the
-        // next datagram to another node.
+        // Sending fails if the node has died. If sending fails, the datagram is dropped, and the
+        // next datagram goes to another node.
         let _ = way.send(&buffer[..length]);
     }
 }
 
-/// Opens a socket from the balancer to a node for one gateway, and forwards the node's answers.
+/// Opens a socket that carries one gateway's traffic to one node, and relays the node's responses
+/// back to the gateway.
 fn open(shared: &Arc<Shared>, gateway: SocketAddr, node: usize) -> UdpSocket {
     let way = UdpSocket::bind(("0.0.0.0", 0)).expect("a socket");
     way.connect(shared.targets[node].udp).expect("an address");
@@ -161,7 +166,7 @@ fn open(shared: &Arc<Shared>, gateway: SocketAddr, node: usize) -> UdpSocket {
     way
 }
 
-/// Returns the value of the gateway's counter in an uplink.
+/// Extracts the `tmst` field (the gateway's microsecond counter) from an uplink datagram.
 fn tmst_of(datagram: &[u8]) -> Option<u32> {
     let text = std::str::from_utf8(datagram.get(12..)?).ok()?;
     let (_, rest) = text.split_once("\"tmst\":")?;

@@ -11,7 +11,8 @@ use tests::traffic::{GATEWAY, TrafficConfig, provision};
 const PEOPLE: usize = 8;
 /// Longest time that a packet forwarder waits for a PUSH_ACK before it counts the datagram as lost.
 const PUSH_TIMEOUT: Duration = Duration::from_millis(500);
-/// Number of answers that are allowed to be late, because other tests run on this machine.
+/// The number of late acknowledgements that the test tolerates. Other tests run in parallel and can
+/// briefly slow the machine down.
 const LATE_MAX: usize = 2;
 
 #[test]

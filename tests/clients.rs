@@ -1,5 +1,5 @@
-//! Tests the server with clients of other projects: mosquitto, paho-mqtt, and a LoRaWAN device of
-//! lora-rs.
+//! Tests the server with third-party clients: mosquitto, paho-mqtt, and the LoRaWAN device stack
+//! from lora-rs.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -141,8 +141,8 @@ fn mosquitto_subscribes_publishes_and_is_refused() {
         kinds.push(topic.rsplit('/').next().unwrap().to_owned());
     }
 
-    // The broker refuses a client without an account, and a subscription outside the account's
-    // application.
+    // The broker rejects a client that has no account. The broker also rejects a message if its
+    // topic belongs to an application that the client's account cannot access.
     let port = place.tern.mqtt().port().to_string();
     let stranger = Command::new("mosquitto_sub")
         .args(["-h", "127.0.0.1", "-p", &port, "-t", "#", "-W", "5"])
@@ -170,8 +170,8 @@ fn paho_keeps_its_session_over_a_restart_of_the_server() {
     assert!(site.done());
     assert_eq!(paho.line(), "up before");
 
-    // The client disconnects. Before the client connects again, the server accepts an uplink and is
-    // killed.
+    // The client disconnects. While the client is offline, the server accepts an uplink. The test
+    // then kills and restarts the server.
     paho.say("disconnect");
     assert_eq!(paho.line(), "disconnected");
     site.field.send(dev_eui, AppUplink::confirmed(2, "meanwhile")).unwrap();
@@ -228,8 +228,9 @@ fn a_will_needs_the_permission_of_a_publish() {
     let event = place.topic("event/up");
     for version in ["mqttv311", "mqttv5"] {
         let state = place.topic(&format!("state/{version}"));
-        // The broker accepts a client even if the account is not allowed to publish the client's
-        // will. The test then kills the client, so that the broker must publish its will.
+        // The broker accepts a connection even if the client is not allowed to publish to its will
+        // topic. The test kills each client to trigger its will. The broker must publish the will
+        // only if the killed client's account is allowed to publish to the will topic.
         let tries = [
             ("reader", reader, &state, false),
             ("backend", &place.password, &event, false),
@@ -266,7 +267,7 @@ fn foreign_device(region: &'static Region) {
     let heard = device.send(&[2], 3, true);
     assert!(heard.acknowledged);
     assert_eq!(heard.downlink, Some((12, vec![0xC0, 0xFF, 0xEE])));
-    // The next frame of the device acknowledges the downlink.
+    // The device's next uplink acknowledges the downlink.
     assert!(device.send(&[3], 3, true).acknowledged);
     let acks = eventually("the acknowledgement", Duration::from_secs(5), || {
         Some(place.events("ack")).filter(|acks| !acks.is_empty())

@@ -1,8 +1,8 @@
 //! Tests clusters of real processes on the loopback interface, mostly through the command line.
 //!
-//! Each file tests one subject: joining, leaving, restarts, mistakes of operators, killed nodes
-//! under load, nodes without a majority, clients at any node, the bytes between nodes, hostile
-//! connections, and a network with faults.
+//! Each file tests one subject, such as joining and leaving, restarts, operator mistakes, or
+//! killing nodes under load. Other files cover loss of quorum, clients on different nodes, the
+//! traffic between nodes, hostile connections and network faults.
 
 mod clocks;
 mod cookie;
@@ -47,7 +47,8 @@ fn name(number: u8) -> String {
     format!("n{number}@127.0.0.1")
 }
 
-/// Returns the name and the port of a node, as an operator gives them to another node.
+/// Returns a node's address in the form `name:port`, which is how an operator refers to the node in
+/// a join command.
 fn place(number: u8, node: &Tern) -> String {
     format!("{}:{}", name(number), node.peers().port())
 }
@@ -74,8 +75,8 @@ fn singles<const N: usize>() -> [Tern; N] {
     nodes
 }
 
-/// Starts one cluster of several nodes. All nodes except the first join the cluster at their first
-/// start.
+/// Starts one cluster of several nodes. One node founds the cluster, and the other nodes join it
+/// when they boot.
 fn cluster_of<const N: usize>() -> [Tern; N] {
     let mut number = 0;
     joined(std::array::from_fn(|_| {
@@ -84,7 +85,8 @@ fn cluster_of<const N: usize>() -> [Tern; N] {
     }))
 }
 
-/// Starts prepared nodes as one cluster. The nodes must be numbered from 1.
+/// Starts nodes that are already configured, and waits until they have formed one cluster. The
+/// nodes must be numbered from 1.
 fn joined<const N: usize>(mut nodes: [Tern; N]) -> [Tern; N] {
     let first = nodes[0].peers().to_string();
     nodes.iter_mut().skip(1).for_each(|node| node.set("cluster.join", &first));

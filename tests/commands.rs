@@ -1,10 +1,10 @@
-//! Runs the commands of the manual exactly as they are printed. Each page gets its own folder,
-//! server and free ports. The code blocks of a page run in the order in which a reader would type
-//! them.
+//! Runs the commands of the manual exactly as they are printed. Each page of the manual is tested
+//! with its own folder, server and free ports. The test executes the commands on each page from top
+//! to bottom.
 //!
-//! Commands with `make` and `cargo` would take minutes, so the test only checks their targets,
-//! options and files. If a block needs root or several machines, the sentence before it must say
-//! so.
+//! Running the `make` and `cargo` commands would take minutes, so the test only checks that their
+//! targets, options and files exist. If a code block in the manual needs root privileges or several
+//! machines, the sentence before the block must say so.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,37 +14,38 @@ use scenario::Scenario;
 use tests::Tern;
 use tests::process::plain;
 
-/// Phrases that announce a command that needs root or several machines. The test skips a code block
-/// if the sentence before it contains one of the phrases.
+/// The manual uses these phrases to introduce commands that need root privileges or several
+/// machines. The test skips a code block if the preceding sentence contains a phrase from this
+/// list.
 const ELSEWHERE: [&str; 4] =
     ["As root", "On three machines", "From another machine", "On the survivor"];
-/// Placeholders in the manual, and the texts that replace them in this test. Some of the
-/// replacements call functions that the file `tests/reader.sh` defines.
+/// Placeholders in the manual, and the texts that replace them in this test. `new_key` and
+/// `password` are shell functions that are defined in `tests/reader.sh`.
 const FILLED: [(&str, &str); 5] = [
     ("TOKEN=..", "TOKEN=$(new_key)"),
     ("KEY=..", "KEY=$(new_key)"),
     ("APPLICATION=..", "APPLICATION=office"),
     ("-P ..", "-P \"$(password)\""),
-    // The test runs this command with 300 devices instead of 100,000.
+    // The manual's example uses 100,000 devices, but the test runs it with 300.
     ("99999", "299"),
 ];
-/// Time limit for the commands of one page, in seconds.
+/// Timeout, in seconds, for running all the commands on one page of the manual.
 const PAGE_S_MAX: &str = "120";
 
 /// A fenced code block on a page of the manual.
 #[derive(Debug, PartialEq, Eq)]
 struct Block {
-    /// Number of the line with the opening fence, counted from 1.
+    /// Line number of the code block's opening Markdown fence, counting from 1.
     line: usize,
-    /// The language after the opening fence, such as `sh`.
+    /// The language tag of the Markdown code block, such as `sh`.
     language: String,
-    /// The last sentence before the code block.
+    /// The sentence of the manual that immediately precedes this code block.
     before: String,
     text: String,
 }
 
 impl Block {
-    /// Returns the commands of this block; `None` if the block contains no commands.
+    /// Returns the shell commands in this code block, or `None` if it contains none.
     fn commands(&self) -> Option<String> {
         let typed: Vec<_> = self.text.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
         match self.language.as_str() {
@@ -92,7 +93,7 @@ fn text_of(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-/// Returns the pages of the manual as paths from the root of the tree.
+/// Returns the path of each page of the manual, relative to the repository root.
 fn pages() -> Vec<String> {
     let files = fs::read_dir(root().join("docs")).unwrap();
     let names = files.map(|file| format!("docs/{}", file.unwrap().file_name().to_str().unwrap()));
@@ -102,10 +103,12 @@ fn pages() -> Vec<String> {
     pages
 }
 
-/// Checks a line that begins with `make` or `cargo`. Returns a text that describes what is wrong
-/// with the line, or `None` if the line is correct.
+/// Checks a line that begins with `make` or `cargo`. Returns an error message, or `None` if the
+/// line is correct.
 ///
-/// * `page`: all code blocks of the page, because one of them can contain the scenario.
+/// * `page`: all code blocks on the same manual page as `line`. If a `cargo sim` command names a
+///   scenario file, the file must either exist in the repository or appear on the same page as the
+///   command.
 fn why_unbuilt(line: &str, page: &[Block]) -> Option<String> {
     let command = line.split(" #").next().unwrap_or_default();
     let mut words = command.split_whitespace();
@@ -131,8 +134,8 @@ fn why_unbuilt(line: &str, page: &[Block]) -> Option<String> {
     (!missing.is_empty()).then(|| format!("`{line}`: there is no {missing:?}"))
 }
 
-/// Returns whether `word` is valid on the command line of `cargo sim`. Known words are options,
-/// commands, planted bugs, scenarios, files to write, and numbers.
+/// Returns whether `word` is valid on the command line of `cargo sim`. The command accepts options,
+/// subcommands, names of planted bugs, scenario files, output files and numbers.
 fn is_known_to_the_simulator(word: &str, page: &[Block]) -> bool {
     let command_line = text_of("sim/cli/mod.rs");
     if let Some(option) = word.strip_prefix("--") {
@@ -144,7 +147,9 @@ fn is_known_to_the_simulator(word: &str, page: &[Block]) -> bool {
         return own.is_some() || root().join(word).exists();
     }
     let is_number = word.chars().all(|letter| letter.is_ascii_digit() || letter == '.');
-    // Each command of the simulator is an enum variant, so its name begins with a capital letter.
+    // Each subcommand of the simulator is an enum variant, such as `Shrink` for `shrink`. A
+    // subcommand is considered valid if a line of the simulator's source code begins with the
+    // capitalized name.
     let is_verb = |line: &str| {
         let name = line.trim_start().split([' ', '(', ',']).next().unwrap_or_default();
         name.starts_with(char::is_uppercase) && name.eq_ignore_ascii_case(word)
@@ -155,10 +160,12 @@ fn is_known_to_the_simulator(word: &str, page: &[Block]) -> bool {
         || text_of("src/sabotage/lib.rs").contains(&format!(": \"{word}\", ["))
 }
 
-/// Runs `tests/reader.sh` and then a script, in an empty folder.
+/// Runs the shell script `script` in an empty folder, with the contents of `tests/reader.sh`
+/// prepended.
 fn run(page: &str, script: &str) {
     let binary: PathBuf = env!("CARGO_BIN_EXE_tern-under-test").into();
-    // This server is never started, because the test only needs its free ports.
+    // The script needs a range of free ports, and `Tern::prepare` finds one. Keep only the port
+    // offset. The prepared node is not needed, because the script starts its own server.
     let ports = Tern::prepare(&binary, "EU868", &[]).port_offset();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("page.sh");

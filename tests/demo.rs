@@ -1,5 +1,5 @@
-//! Tests that `tern demo` shows joins within seconds, events from MQTT, and a summary. The command
-//! must leave no files or processes behind.
+//! Checks the output of `tern demo`. Devices must join within seconds, and the command must print
+//! MQTT events and a summary. The command must leave no files or processes behind.
 
 use std::io::{BufRead, BufReader, Read, Seek};
 use std::process::{Child, Command, Stdio};
@@ -25,8 +25,8 @@ fn interrupt(child: &Child) {
     assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
 }
 
-/// Returns the kinds of the printed events. The columns of the output are time of day, kind, device
-/// and text.
+/// Returns the kind of each event, such as `join` or `up`, in the output of `tern demo`. The
+/// columns of the output are time of day, kind, device and text.
 fn kinds(text: &str) -> Vec<&str> {
     let lines = text.lines().filter(|line| line.as_bytes().get(2) == Some(&b':'));
     lines.filter_map(|line| line.split_whitespace().nth(1)).collect()

@@ -15,7 +15,8 @@ mod pod;
 use std::path::Path;
 use std::process::Command;
 
-/// The program that stands in for a release build.
+/// Path of the `tern` executable that is built for the tests. The tests deploy this executable
+/// instead of a release build.
 const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
 
 /// Returns the root of the repository.
@@ -37,7 +38,8 @@ fn output_of(command: &mut Command) -> String {
     out
 }
 
-/// Three empty pods start at once, and become exactly one cluster. `TERN_ROUNDS` sets how often.
+/// Three pods without any data start at the same time, and must form exactly one cluster.
+/// `TERN_ROUNDS` sets how many times the test is repeated.
 #[test]
 fn k8s_first_starts() {
     let rounds = std::env::var("TERN_ROUNDS").map_or(5, |rounds| rounds.parse().unwrap());
@@ -46,7 +48,7 @@ fn k8s_first_starts() {
             kubernetes.until_one_cluster();
         });
     };
-    // A round mostly waits, so two rounds run side by side.
+    // A round of the test spends most of its time waiting, so run two rounds in parallel.
     std::thread::scope(|scope| {
         scope.spawn(|| (0..rounds / 2).for_each(|_| round()));
         (rounds / 2..rounds).for_each(|_| round());

@@ -1,4 +1,4 @@
-//! Runs Debian's dnsmasq and etcd on loopback, for tests of discovery.
+//! Runs Debian's dnsmasq and etcd on the loopback interface, for the discovery tests.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::PathBuf;
@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use crate::eventually;
 
-/// Time limit for a server to accept connections after its start.
+/// Maximum time to wait for a newly started server to accept connections.
 const START_MAX: Duration = Duration::from_secs(40);
 
-/// Returns the first of 250 loopback addresses that no other test uses. The address ends with 0.
+/// Allocates a block of 250 loopback addresses that no other test uses, and returns the block's
+/// base address. The last octet of the returned address is 0.
 pub fn own_addresses() -> Ipv4Addr {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let process = 100 + std::process::id() % 150;
@@ -47,23 +48,25 @@ impl Drop for Process {
     }
 }
 
-/// A name server for the domain `test`, which asks no other server.
+/// A DNS server for the domain `test`. It does not forward queries to any other server.
 #[derive(Debug)]
 pub struct Dnsmasq {
-    /// The address at which the server answers.
+    /// The address on which the server listens.
     pub address: SocketAddr,
     process: Option<Process>,
 }
 
 impl Dnsmasq {
-    /// Starts a server with these records, which are options like `--host-record=a.test,10.0.0.1`.
+    /// Starts a DNS server with the given records. Each record is a dnsmasq option, such as
+    /// `--host-record=a.test,10.0.0.1`.
     pub fn start(records: &[String]) -> Self {
         let mut server = Self { address: own_place(), process: None };
         server.serve(records);
         server
     }
 
-    /// Restarts the server with other records. A record without a TTL of its own has 2 seconds.
+    /// Restarts the DNS server, replacing all its records with the given records. A record that
+    /// does not specify a TTL is served with a TTL of 2 seconds.
     pub fn serve(&mut self, records: &[String]) {
         self.stop();
         let mut command = Command::new("/usr/sbin/dnsmasq");
@@ -82,13 +85,13 @@ impl Dnsmasq {
     }
 }
 
-/// An etcd cluster of one member, with both versions of the API.
+/// A single-member etcd cluster that serves both the v2 and the v3 API.
 #[derive(Debug)]
 pub struct Etcd {
     /// The URL for clients.
     pub url: String,
     address: SocketAddr,
-    /// Further options of the server, and those that `etcdctl` then needs.
+    /// Extra command-line options for the etcd server, and the matching options for `etcdctl`.
     options: (Vec<String>, Vec<String>),
     running: Option<(Process, tempfile::TempDir)>,
 }
@@ -101,10 +104,11 @@ impl Etcd {
         etcd
     }
 
-    /// Starts a server with TLS that asks clients for a certificate.
+    /// Starts an etcd server that uses TLS and requires client certificates.
     ///
-    /// * `files`: is given the server's IP address. Returns the PEM files of the authority, of a
-    ///   certificate for both sides, and of its key.
+    /// * `files`: a callback that provides the TLS files for the server's IP address. The callback
+    ///   returns three PEM files: the CA certificate, a certificate that both the server and the
+    ///   client use, and that certificate's private key.
     pub fn start_with_tls(files: impl FnOnce(&str) -> [PathBuf; 3]) -> Self {
         let mut etcd = Self::at(own_place(), "https");
         let files = files(&etcd.address.ip().to_string());
@@ -126,7 +130,7 @@ impl Etcd {
         Self { url, address, options: Default::default(), running: None }
     }
 
-    /// Starts the server again, without any key.
+    /// Starts or restarts the etcd server with an empty key-value store.
     pub fn start_empty(&mut self) {
         self.kill();
         let folder = tempfile::tempdir().expect("a temporary folder");
@@ -148,12 +152,13 @@ impl Etcd {
         self.running = None;
     }
 
-    /// Runs `etcdctl` with version 3 of the API. Returns its output, which is empty on a failure.
+    /// Runs `etcdctl` with version 3 of the API. Returns the standard output of `etcdctl`, which is
+    /// empty if the command fails.
     pub fn ctl(&self, arguments: &[&str]) -> String {
         self.ctl_of("3", arguments)
     }
 
-    /// Runs `etcdctl` with this version of the API.
+    /// Runs `etcdctl` with the given API version.
     pub fn ctl_of(&self, version: &str, arguments: &[&str]) -> String {
         let mut command = Command::new("etcdctl");
         command.env("ETCDCTL_API", version).args(["--endpoints", &self.url]);

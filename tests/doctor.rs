@@ -1,4 +1,5 @@
-//! Tests `tern doctor` with real nodes. Each check fails once and passes once.
+//! Tests `tern doctor` with real nodes. The tests cover both a failing and a passing case for each
+//! of the command's checks.
 
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Write};
@@ -18,13 +19,17 @@ use crate::tls::Files;
 const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
 const COOKIE: &str = "hT7qLm2xW9cRv4Kd8sNb3ZfY6gJp5uEa";
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The settings that [`Tern`] gives each node, and a name that resolves on every machine.
+/// The configuration file for `tern doctor`. The file contains the same settings that the test
+/// harness ([`Tern`]) passes to each node. The file also sets a node name that resolves on every
+/// machine.
 const SETTINGS: &str = "node.name = 'n@127.0.0.1'\nstorage.reserve = '1MiB'\n[listen]\n\
     gateways = '127.0.0.1:1700, 127.0.0.1:1680'\nmqtt = '127.0.0.1:1883'\n\
     http = '127.0.0.1:8080'\npeers = '127.0.0.1:6369'\n";
 
-/// A library that gives one process a poor machine: a slow disk, Linux's default limit for receive
-/// buffers, and a resolver that knows no name under `.invalid` without asking a name server.
+/// C source of an `LD_PRELOAD` library that simulates a badly configured machine for one process.
+/// The simulated problems make `tern doctor` print warnings. The library slows down disk syncs, and
+/// limits `SO_RCVBUF` to the Linux default. With the library loaded, looking up a `.invalid` host
+/// name fails immediately, without a DNS query.
 const POOR_MACHINE: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -48,7 +53,8 @@ int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints
 }
 "#;
 
-/// A node that has not started yet, with the settings that it shares with its doctor.
+/// A test node, initially stopped, and its settings. The test passes the same settings to the node
+/// and to `tern doctor`.
 struct Patient {
     tern: Tern,
     settings: Vec<String>,
@@ -69,7 +75,7 @@ impl Patient {
         self.settings.push(format!("--set={name}={value}"));
     }
 
-    /// * `more`: further settings, for the doctor alone.
+    /// * `more`: extra settings that are passed to `tern doctor` but not to the node.
     fn command(&self, more: &[&str]) -> Command {
         let mut command = plain(BINARY.as_ref());
         command.args(["doctor", "--port-offset", &self.tern.port_offset().to_string()]);
@@ -87,7 +93,7 @@ impl Patient {
 struct Report(Value);
 
 impl Report {
-    /// Runs the doctor, and checks what holds for each report.
+    /// Runs `tern doctor`, and checks the properties that every report must have.
     fn of(command: &mut Command) -> Self {
         let output = command.arg("--json").output().unwrap();
         let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
@@ -98,7 +104,8 @@ impl Report {
         Self(report)
     }
 
-    /// Asserts that a check has this verdict, and all `words` in its text or advice.
+    /// Asserts that the report lists `check` with the given verdict. Each string in `words` must
+    /// appear in the `text` or `advice` field of the report entry.
     #[track_caller]
     fn says(&self, verdict: &str, check: &str, words: &[&str]) -> &Self {
         let fits = |one: &Value| {
@@ -178,7 +185,7 @@ fn the_doctor_finds_a_poor_machine_and_names_that_do_not_resolve() {
     let report = Report::of(patient.command(&[]).env("TERN_DATA", "/dev/shm/tern-never-made"));
     report.says("warning", "disk-speed", &["tmpfs"]);
 
-    // What this machine has decides the other verdicts.
+    // In the rest of this test, the expected results of `tern doctor` depend on the real machine.
     let report = patient.examine(&["mqtt.connections_max=1", "http.connections_max=1"]);
     report.says("ok", "open-files", &["258"]);
     if let Ok(limit) = fs::read_to_string("/proc/sys/net/core/rmem_max") {
@@ -193,7 +200,7 @@ fn the_doctor_finds_a_poor_machine_and_names_that_do_not_resolve() {
     if free > 2 << 30 {
         report.says("ok", "disk-space", &["free"]);
     }
-    // Other tests keep the disk busy, so the doctor may rightly call it slow.
+    // Other tests keep the disk busy, so `tern doctor` might correctly report the disk as slow.
     let report = Report::of(patient.command(&[]).env("TERN_DATA", disk));
     let checks = report.0["checks"].as_array().unwrap();
     let speed = checks.iter().find(|check| check["check"] == "disk-speed").unwrap();
@@ -231,7 +238,8 @@ fn beside_a_running_node_the_doctor_needs_no_region_and_finds_loose_files() {
         .says("ok", "rights", &[])
         .says("ok", "port", &["listen.gateways", "the node listens"])
         .says("ok", "peer", &["this node", "same cookie"]);
-    // Without the node's options, the doctor must not take other ports or another cookie for its.
+    // Run `tern doctor` with settings that do not match the running node: first a wrong port, then
+    // a wrong cluster cookie. `tern doctor` must notice each mismatch.
     let report = patient.examine(&["listen.http=127.0.0.1:8081"]);
     report.failures(0).says("warning", "settings", &[]).says("skipped", "port", &[]);
     let report = patient.examine(&[&format!("cluster.cookie={COOKIE}")]);
@@ -257,8 +265,8 @@ fn beside_a_running_node_the_doctor_needs_no_region_and_finds_loose_files() {
     }
 }
 
-/// Returns a port at which connections get no answer, as behind a firewall: Linux drops their first
-/// packet while the queue of a listener is full.
+/// Returns a port on which connection attempts get no response, as if a firewall blocked them. The
+/// function fills the listener's accept queue, which makes Linux drop all further SYN packets.
 fn silent_port() -> (SocketAddr, impl Sized) {
     let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
     socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
@@ -336,7 +344,8 @@ fn the_doctor_passes_on_what_discovery_says_and_checks_its_addresses() {
     });
     fs::create_dir(patient.tern.data()).unwrap();
     let socket = UnixListener::bind(patient.tern.data().join("tern.sock")).unwrap();
-    // This thread stands in for a forming node. Discovery is the doctor's last question.
+    // This thread mocks a node that is still trying to form a cluster. The mock's thread exits
+    // after serving `/api/v1/discovery`, because `tern doctor` requests that path last.
     let node = std::thread::spawn(move || {
         for mut stream in socket.incoming().map(Result::unwrap) {
             let lines = BufReader::new(&stream).lines().map(Result::unwrap);

@@ -1,9 +1,11 @@
-//! Simulates the gateways and devices of a cluster under load. Devices send on time, even if the
-//! servers are slow (open loop). Gateways of several nodes receive each uplink. If the node of a
-//! gateway does not answer, the gateway switches to the next node.
+//! Simulates gateways and devices that put a cluster under load. Devices send on schedule, even if
+//! the servers are slow (open-loop load). Each uplink can be received by several gateways that are
+//! connected to different nodes. If a gateway's node stops responding, the gateway switches to the
+//! next node.
 //!
-//! All gateways count microseconds from the same moment. The `tmst` of a downlink therefore shows
-//! which uplink it answers, and whether it arrived in time.
+//! The microsecond counters of all gateways start at the same moment. A downlink's `tmst` thus
+//! identifies the uplink that it answers. Comparing `tmst` with the current time shows whether the
+//! downlink reached the gateway in time.
 
 use std::collections::HashMap;
 use std::net::{SocketAddr, UdpSocket};
@@ -32,29 +34,32 @@ pub const COPIES_MAX: usize = 3;
 pub struct FleetConfig {
     /// The addresses at which the nodes receive datagrams from gateways.
     pub nodes: Vec<SocketAddr>,
-    /// Number of gateways that begin with the same node. An answer occupies a gateway for 85 ms,
-    /// because both receive windows use SF7.
+    /// Number of gateways that are initially connected to each node. Downlinks are sent at SF7 in
+    /// both RX1 and RX2. At SF7, transmitting one downlink keeps a gateway busy for 85 ms.
     pub gateways_each: usize,
-    /// Number of gateways that receive each uplink. The gateways that receive the same uplink begin
-    /// with different nodes.
+    /// Number of gateways that receive each uplink. The gateways that receive the same uplink are
+    /// initially connected to different nodes.
     pub copies: usize,
-    /// Number of devices, which send in turn.
+    /// Number of devices. The devices take turns sending.
     pub devices: u32,
-    /// Number of uplinks per second of all devices together.
+    /// Total number of uplinks per second, across all devices.
     pub rate: u32,
-    /// With the value n, every n-th uplink is confirmed. `devices` and n must have no common
-    /// divisor, so that every device sends confirmed uplinks.
+    /// One in every `confirmed_each` uplinks is a confirmed uplink. This number must be coprime
+    /// with the number of devices, or some devices would never send a confirmed uplink. For
+    /// example, if 10 devices take turns and every fifth uplink is confirmed, the confirmed uplinks
+    /// always come from the same two devices.
     pub confirmed_each: u32,
 }
 
 impl FleetConfig {
-    /// Returns the EUIs of the gateways, sorted by the node that they use first.
+    /// Returns the EUIs of all gateways. Gateways that initially connect to the same node are
+    /// listed together, in node order.
     pub fn gateways(&self) -> Vec<String> {
         let all = 0..self.nodes.len() * self.gateways_each;
         all.map(|number| format!("0016c001ff2{number:05x}")).collect()
     }
 
-    /// Returns the settings with which `traffic::provision` registers the devices of this fleet.
+    /// Returns the configuration for `traffic::provision`, which registers the simulated devices.
     pub fn traffic(&self) -> traffic::TrafficConfig {
         traffic::TrafficConfig {
             devices: self.devices,
@@ -67,7 +72,7 @@ impl FleetConfig {
     }
 }
 
-/// The record of a PUSH_ACK.
+/// Records which node sent a PUSH_ACK and when the PUSH_ACK arrived.
 #[derive(Clone, Copy, Debug)]
 pub struct Acked {
     /// Index of the node that sent the PUSH_ACK.
@@ -76,33 +81,34 @@ pub struct Acked {
     pub at: Duration,
 }
 
-/// The record of one uplink. All times count from the start of the fleet.
+/// Records what happened to one uplink. All times are measured from the moment when the simulated
+/// gateways and devices started.
 #[derive(Clone, Copy, Debug)]
 pub struct Uplink {
-    /// Number of the uplink, counted over all devices.
+    /// Sequence number of the uplink, counted across all devices.
     pub number: u32,
-    /// The time at which the uplink was due. Every gateway reports the due time, in microseconds,
-    /// as the `tmst` of the uplink.
+    /// The time at which the uplink was scheduled to be sent. Every gateway that receives the
+    /// uplink reports this time, in microseconds, in the `tmst` field.
     pub due: Duration,
-    /// Whether the uplink is confirmed, so that it needs an answer.
+    /// Whether this is a confirmed uplink, which needs an acknowledgement.
     pub confirmed: bool,
     /// The PUSH_ACK for each copy of the uplink.
     pub acked: [Option<Acked>; COPIES_MAX],
-    /// The time at which the event of the uplink arrived.
+    /// The time at which the uplink's event reached the subscriber.
     pub delivered: Option<Duration>,
-    /// The receive window of the first answer that arrived in time: 1 or 2.
+    /// The receive window (1 or 2) of the first acknowledgement that arrived in time.
     pub answered: Option<u8>,
-    /// Whether an answer arrived too late for its receive window.
+    /// Whether an acknowledgement arrived too late for its receive window.
     pub late: bool,
 }
 
-/// The record of all uplinks, answers and events.
+/// A record of all uplinks, downlinks and events.
 #[derive(Debug, Default)]
 pub struct Ledger {
     /// The uplinks in the order in which they were sent.
     pub uplinks: Vec<Uplink>,
-    /// The downlink counter values of all answers. The test fails if two different frames have the
-    /// same counter value.
+    /// The frame counters of all downlinks. The test fails if two different frames have the same
+    /// counter value.
     pub numbers: Numbers,
     /// Number of times that a gateway switched to the next node.
     pub moves: u32,
@@ -114,7 +120,8 @@ struct Gateway {
     home: usize,
     socket: UdpSocket,
     node: AtomicUsize,
-    /// Time of the last datagram from the gateway's node, in microseconds since the start.
+    /// The time at which this gateway last heard from the node that it is using. The value is in
+    /// microseconds since the load test began.
     heard_at: AtomicU64,
 }
 
@@ -127,7 +134,8 @@ struct Shared {
     quiet: AtomicBool,
 }
 
-/// Running simulated gateways and devices, which stop when this value is dropped.
+/// A handle to the running simulated gateways and devices. Dropping the handle stops the gateways
+/// and devices.
 pub struct Fleet {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
@@ -180,17 +188,18 @@ impl Fleet {
         self.shared.begun.elapsed()
     }
 
-    /// Returns the record of everything that has happened until now.
+    /// Returns the record of everything that has happened so far.
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.shared.ledger()
     }
 
-    /// Stops the uplinks, while the gateways continue to run.
+    /// Stops sending uplinks, but keeps the gateways running.
     pub fn fall_silent(&self) {
         self.shared.quiet.store(true, Ordering::Release);
     }
 
-    /// Reconnects gateways to their first node after its restart, as a load balancer would.
+    /// Moves gateways back to `node` if they started out on that node. This imitates a load
+    /// balancer, which sends traffic to a node again after the node has restarted.
     pub fn back(&self, node: usize) {
         for gateway in self.shared.gateways.iter().filter(|gateway| gateway.home == node) {
             gateway.heard_at.store(micros(self.now()), Ordering::Release);
@@ -198,8 +207,8 @@ impl Fleet {
         }
     }
 
-    /// Returns a function that records the arrival of an uplink's event. The function's arguments
-    /// are the device number and the frame counter.
+    /// Returns a callback that records when the MQTT subscriber receives the event for an uplink.
+    /// The callback takes the device's index and the frame counter as arguments.
     pub fn witness(&self) -> impl Fn(u32, u32) + Send + use<> {
         let shared = Arc::clone(&self.shared);
         move |device, fcnt| {
@@ -235,7 +244,7 @@ impl Shared {
     }
 }
 
-/// Sends each uplink when it is due, even if the servers are slow.
+/// Sends each uplink at its scheduled time, even if the servers are slow.
 fn send(shared: &Shared) {
     let config = &shared.config;
     for number in 0_u32.. {
@@ -262,9 +271,10 @@ fn send(shared: &Shared) {
         drop(ledger);
         let frame = data(device, fcnt, confirmed);
         let token = u16::try_from(number & 0xFFFF).expect("16 bits");
-        // The gateways are divided into groups, one for each node. The groups take turns, so that
-        // all nodes receive equally many uplinks. Consecutive uplinks use different gateways of a
-        // group, so that their answers are sent by different radios.
+        // The gateways are divided into groups, one for each node. Rotate through the groups of
+        // gateways, so that all nodes receive the same number of uplinks. Each node's gateways take
+        // turns, switching after every confirmed uplink, so that consecutive acknowledgements use
+        // different radios.
         let turn = usize::try_from(number / config.confirmed_each).expect("32 bits");
         for copy in 0..config.copies {
             let number = usize::try_from(number).expect("32 bits");
@@ -277,8 +287,8 @@ fn send(shared: &Shared) {
     }
 }
 
-/// Sends PULL_DATA for all gateways. If the node of a gateway does not answer, switches the gateway
-/// to the next node.
+/// Sends PULL_DATA for all gateways. Switches a gateway to the next node if its current node has
+/// stopped responding.
 fn pull(shared: &Shared) {
     let config = &shared.config;
     while !shared.is_over() {
@@ -308,8 +318,9 @@ fn hear(shared: &Shared, gateway: &Gateway) {
         let Some(node) = shared.config.nodes.iter().position(|node| *node == from) else {
             continue;
         };
-        // A datagram from another node does not show that the gateway is connected, so it is
-        // ignored.
+        // Reset the gateway's failover timeout only if the datagram came from the node that the
+        // gateway is currently using. Otherwise, traffic from other nodes could stop the gateway
+        // from noticing that its own node is dead.
         if node == gateway.node.load(Ordering::Acquire) {
             gateway.heard_at.store(micros(now), Ordering::Release);
         }
@@ -327,8 +338,8 @@ fn hear(shared: &Shared, gateway: &Gateway) {
     }
 }
 
-/// Records a PUSH_ACK, whose token is the lower 16 bits of the uplink's number. If several uplinks
-/// have the same token, the PUSH_ACK belongs to the latest one.
+/// Records a PUSH_ACK. The token of a PUSH_ACK is the low 16 bits of the uplink's sequence number.
+/// If several uplinks have the same token, the PUSH_ACK is attributed to the most recent uplink.
 fn taken(ledger: &mut Ledger, token: u16, node: usize, at: Duration) {
     let Some(last) = ledger.uplinks.len().checked_sub(1) else { return };
     let mut number = (last & !0xFFFF) | usize::from(token);

@@ -1,8 +1,9 @@
-//! Runs a device of the lora-rs project (crate `lorawan-device`) at a simulated [`Site`].
+//! Runs the third-party LoRaWAN device stack of the lora-rs project (crate `lorawan-device`) at a
+//! simulated [`Site`].
 //!
-//! The lora-rs stack controls the device. Only the radio of the device is simulated. This radio
-//! receives a frame only if it is tuned to the frame's frequency and modulation when the frame
-//! begins.
+//! The device's LoRaWAN logic is the real lora-rs code. Only the radio of the device is simulated.
+//! The simulated radio receives a frame only if the radio is tuned to the frame's frequency and
+//! modulation when the frame begins.
 #![allow(clippy::wildcard_enum_match_arm, reason = "one event is waited for, the rest passes")]
 
 use std::time::Duration;
@@ -23,7 +24,7 @@ use crate::site::Site;
 const EARLY_MS: i32 = -20;
 const OPEN_MS: u32 = 150;
 
-/// Number of attempts to join before the test fails.
+/// Maximum number of OTAA join attempts before the test fails.
 const ATTEMPTS: usize = 3;
 
 /// The result of one uplink of the device.
@@ -35,7 +36,7 @@ pub struct Heard {
     pub downlink: Option<(u8, Vec<u8>)>,
 }
 
-/// The source of random numbers, from which the lora-rs stack draws nonces and channels.
+/// The random number generator that the lora-rs stack uses to choose nonces and channels.
 struct Dice(u64);
 
 impl RngCore for Dice {
@@ -62,8 +63,9 @@ impl RngCore for Dice {
     }
 }
 
-/// The simulated radio of the device. The radio stores the requests of the lora-rs stack, and
-/// [`ForeignDevice`] executes them.
+/// The simulated radio of the device. The radio does not transmit or receive anything itself, but
+/// records what the lora-rs stack asks it to do. [`ForeignDevice`] later reads these requests and
+/// carries them out in the simulation.
 #[derive(Debug, Default)]
 pub struct AirRadio {
     now_ms: u32,
@@ -134,7 +136,7 @@ impl Timings for AirRadio {
 
 type Stack = Device<AirRadio, default_crypto::DefaultFactory, Dice, 256>;
 
-/// A device that the lora-rs stack controls.
+/// A simulated device that runs the lora-rs LoRaWAN stack.
 pub struct ForeignDevice<'a> {
     site: &'a Site,
     stack: Stack,
@@ -155,8 +157,9 @@ impl<'a> ForeignDevice<'a> {
         let clock = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         let seed = u64::from(clock.expect("after 1970").subsec_nanos()) << 32 | 1;
         let mut stack = Stack::new(configuration, AirRadio::default(), Dice(seed));
-        // Do not set a data rate for US915 here. In US915, the stack joins with SF10 regardless of
-        // this setting, but uses the setting to compute RX1.
+        // Do not set a data rate for US915 here. In US915, the lora-rs stack sends join-requests at
+        // SF10 regardless of the configured data rate, but computes RX1 from the configured data
+        // rate.
         if !region.is_fixed_plan() {
             stack.set_datarate(DR::_5);
         }
@@ -170,8 +173,8 @@ impl<'a> ForeignDevice<'a> {
         Self { site, stack, credentials }
     }
 
-    /// Lets the device join the network. Tries several times, because a frame can get lost on a
-    /// busy machine.
+    /// Activates the device with an OTAA join. Tries several times, because a frame can get lost on
+    /// a busy machine.
     pub fn join(&mut self) {
         for _ in 0..ATTEMPTS {
             self.tell_time();
@@ -185,7 +188,7 @@ impl<'a> ForeignDevice<'a> {
         panic!("the foreign device does not come in");
     }
 
-    /// Sends an uplink. A confirmed uplink is not repeated if the acknowledgement is missing.
+    /// Sends an uplink. A confirmed uplink is not retransmitted if no acknowledgement arrives.
     pub fn send(&mut self, payload: &[u8], f_port: u8, confirmed: bool) -> Heard {
         self.tell_time();
         let response = self.stack.send(payload, f_port, confirmed).expect("idle");
@@ -208,8 +211,8 @@ impl<'a> ForeignDevice<'a> {
         self.stack.get_radio().now_ms = now_ms;
     }
 
-    /// Passes frames and timeouts between the stack and the simulated site until the exchange is
-    /// complete.
+    /// Drives the lora-rs stack through one uplink and its receive windows. Passes frames between
+    /// the lora-rs device and the simulated gateway, and fires the device's timers.
     fn exchange(&mut self, mut response: Response) -> Response {
         if let Some((rf, frame)) = self.stack.get_radio().transmitted.take() {
             let airtime = airtime_of(&rf, frame.len());
@@ -240,7 +243,7 @@ impl<'a> ForeignDevice<'a> {
         }
     }
 
-    /// Waits at most `within` for a frame that the radio can receive.
+    /// Waits for a frame that the radio can receive, with `within` as the timeout.
     fn heard(&mut self, within: Duration) -> Option<Vec<u8>> {
         let until = self.site.field.now() + within;
         loop {
@@ -258,7 +261,8 @@ impl<'a> ForeignDevice<'a> {
 }
 
 impl Site {
-    /// Waits for the next frame whose transmission by the gateway begins within the given time.
+    /// Waits up to the given time for the gateway to begin transmitting a frame, and returns that
+    /// frame.
     fn radiated(&self, within: Duration) -> Option<OnAir> {
         self.next(within, |event| match event {
             FieldEvent::Radiated { frame, .. } => Some(frame.clone()),

@@ -1,5 +1,5 @@
-//! Replays all files of the committed fuzz corpus. The replay works with stable Rust and without a
-//! fuzzer.
+//! Replays all files of the committed fuzz corpus. This test runs on stable Rust and does not need
+//! a fuzzer.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -42,8 +42,9 @@ fn every_corpus_has_its_target() {
     assert_eq!(folders, targets);
 }
 
-/// The content of some corpus files is defined in `fuzz/bodies`. This test checks that the files
-/// from `fuzz/bodies` are up to date. With `TERN_WRITE_CORPUS=1`, the test writes the files.
+/// Some corpus files are generated from handwritten inputs in `fuzz/bodies`. This test checks that
+/// the generated corpus files are up to date. With `TERN_WRITE_CORPUS=1`, the test regenerates the
+/// files.
 #[test]
 fn what_is_told_by_hand_is_in_the_corpus() {
     let corpus = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus"));

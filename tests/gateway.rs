@@ -64,7 +64,8 @@ fn a_gateway_of_ones_own_in_the_commands_of_the_manual() {
     let tern = Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
     let site = Site::start(tern.udp(), GATEWAY, vec![otaa(&EU868, DEVICE, APP_KEY)]);
 
-    // The command `tern watch` shows an unregistered gateway, with the command that registers it.
+    // When an unregistered gateway connects, `tern watch` reports it and suggests the command for
+    // registering it.
     let watch = |tern: &Tern| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tern-under-test"));
         command.arg("watch").env("TERN_DATA", tern.data());

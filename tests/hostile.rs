@@ -1,9 +1,11 @@
-//! Sends bad input to a real server process over real sockets. The server must survive bad input,
-//! count it by reason, and show it in `tern watch`. The server must not write the input into the
-//! replicated log, use unbounded memory, or print many lines.
+//! Sends bad input to a real server process over real sockets. The server must survive the bad
+//! input. It must also report each rejection in its metrics, labelled with a reason, and in
+//! `tern watch`. The server must not write bad input to the Raft log, use unbounded memory, or
+//! flood its log output.
 //!
-//! Each test has its own server, and ends with the same check in [`Picture::compare`]. A command
-//! like `cargo test -p tests --test main hostile::udp -- --nocapture` repeats one test.
+//! Each test starts its own server. At the end, the test calls [`Picture::compare`] to check that
+//! the bad input has not changed the server's state. To rerun a single test, use a command like
+//! `cargo test -p tests --test main hostile::udp -- --nocapture`.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test ends by panicking, and tells")]
 
 mod flood;
@@ -21,9 +23,9 @@ use std::time::Duration;
 use serde_json::Value;
 use tests::{Tern, eventually};
 
-/// Time limit for each reaction of the server on a busy machine.
+/// Maximum time to wait for the server to react, allowing for a busy machine.
 const SOON: Duration = Duration::from_secs(15);
-/// Limit on the bytes that the server process may print after its start.
+/// Maximum number of bytes that the server process is allowed to print after startup.
 const PRINTED_MAX: usize = 2_048;
 
 /// Starts a server with its own ports and data folder.
@@ -35,7 +37,8 @@ fn server_as(binary: &Path) -> Tern {
     Tern::start(binary, "EU868", &[])
 }
 
-/// Sends a GET request over the local socket, which a flood of TCP connections cannot block.
+/// Sends a GET request over the server's Unix socket, which a flood of TCP connections cannot
+/// block.
 fn local(tern: &Tern, path: &str) -> String {
     let mut stream = UnixStream::connect(tern.data().join("tern.sock")).expect("the socket");
     stream.set_read_timeout(Some(SOON)).unwrap();
@@ -50,8 +53,8 @@ fn local_json(tern: &Tern, path: &str) -> Value {
     serde_json::from_str(&local(tern, path)).expect("JSON")
 }
 
-/// The values of all metrics with a label `reason`. The map's key consists of the name of the
-/// metric and the reason.
+/// A snapshot of every server metric that has a `reason` label. The map's key is the metric's name
+/// and the value of its `reason` label.
 #[derive(Clone, Debug, Default)]
 struct Counters(BTreeMap<(String, String), u64>);
 
@@ -70,13 +73,13 @@ impl Counters {
         self.0.get(&(name.to_owned(), reason.to_owned())).copied().unwrap_or(0)
     }
 
-    /// Returns the sum of one metric over all reasons.
+    /// Returns the total of one metric across all values of its `reason` label.
     fn sum(&self, name: &str) -> u64 {
         self.0.iter().filter(|((of, _), _)| of == name).map(|(_, value)| value).sum()
     }
 }
 
-/// Waits until a metric has the value `value`, and panics if the metric has a higher value.
+/// Waits until a metric reaches the expected value, and panics if the metric exceeds that value.
 fn counted(tern: &Tern, name: &str, reason: &str, value: u64, case: &str) {
     let mut seen = 0;
     let what = format!("{case}: {name}{{reason={reason:?}}} {value}");
@@ -102,7 +105,8 @@ fn watched(tern: &Tern) -> Vec<(String, String)> {
     }
 }
 
-/// Waits until `tern watch` would show a line of this kind that contains the text `needle`.
+/// Waits until the `tern watch` feed has an entry that contains `needle`. Only entries in the
+/// category `kind`, such as `mqtt`, are searched.
 fn seen(tern: &Tern, kind: &str, needle: &str) {
     let mut lines = Vec::new();
     let line = eventually(&format!("a {kind} line with {needle:?}"), SOON, || {
@@ -147,8 +151,9 @@ impl Picture {
         }
     }
 
-    /// Checks that the same server process is still ready and uses at most `kib` more memory. The
-    /// replicated log must be unchanged, and the process must have printed very little.
+    /// Checks that the server is ready and has not restarted since this state was captured. The
+    /// server's memory usage must not have increased by more than `kib` KiB. The Raft log must be
+    /// unchanged, and the server must have printed very little.
     fn compare(&self, tern: &Tern, kib: u64) {
         let after = Self::of(tern);
         assert_eq!(after.pid, self.pid);

@@ -27,8 +27,8 @@ impl Office {
         path
     }
 
-    /// Runs `tern device import`. Returns whether the command succeeded, its output, and its
-    /// errors.
+    /// Runs `tern device import`. Returns a tuple of a success flag, the command's stdout and its
+    /// stderr.
     fn import(&self, path: &Path, options: &[&str]) -> (bool, String, String) {
         let path = path.to_str().unwrap();
         let output = self.tern.run(&[&["device", "import", path][..], options].concat());

@@ -1,5 +1,6 @@
-//! A client that knows the cookie of a cluster but is not a node. The client can send any message
-//! of the protocol between nodes, and does not use the code under test.
+//! A test client that knows the cluster cookie (the shared secret) but is not a node. This test
+//! client can send any message of the peer protocol, and has its own implementation of that
+//! protocol instead of using the server's.
 //!
 //! Source: Noise Protocol Framework, revision 34.
 
@@ -16,10 +17,10 @@ use snow::{Builder, HandshakeState, TransportState};
 
 const PATTERN: &str = "Noise_XXpsk0_25519_ChaChaPoly_BLAKE2s";
 const PROLOGUE: &[u8] = b"tern peer link";
-/// Time limit for a node to answer or to close the connection.
+/// Maximum time to wait for a node to respond or to close the connection.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// Derives the pre-shared key of the handshake from the cookie and the name of a cluster.
+/// Derives the handshake's pre-shared key from the cluster cookie and the cluster name.
 pub fn cookie_key(cookie: &str, cluster_name: &str) -> [u8; 32] {
     let digest = Sha256::digest(cluster_name.as_bytes());
     let salt: [u8; 16] = digest[..16].try_into().expect("16 of 32");
@@ -31,7 +32,8 @@ fn draw() -> [u8; 32] {
     Sha256::digest(now.as_nanos().to_be_bytes()).into()
 }
 
-/// Provides random numbers for the Noise library, which is built without a source of randomness.
+/// The Noise library is compiled without its own random number generator, so this type supplies
+/// one.
 struct Resolver;
 
 struct Dice;
@@ -75,7 +77,7 @@ pub fn handshake(key: &[u8; 32], initiator: bool) -> HandshakeState {
     build().expect("a valid pattern")
 }
 
-/// Puts the length field before a handshake message or a record.
+/// Prefixes a handshake message or an encrypted record with its length.
 pub fn portion(bytes: &[u8]) -> Vec<u8> {
     let length = u16::try_from(bytes.len()).expect("a portion is short");
     [&length.to_be_bytes()[..], bytes].concat()
@@ -94,7 +96,8 @@ impl std::fmt::Debug for Insider {
 }
 
 impl Insider {
-    /// Connects to a node, and completes the handshake with the key that is derived from a cookie.
+    /// Connects to a node, and completes the handshake using the key derived from the cluster
+    /// cookie.
     pub fn knock(to: SocketAddr, key: &[u8; 32]) -> Self {
         let mut stream = TcpStream::connect(to).expect("the port is open");
         stream.set_read_timeout(Some(PATIENCE)).expect("a limit");
@@ -116,9 +119,10 @@ impl Insider {
         self.say_raw(&record);
     }
 
-    /// Encrypts one record of a message.
+    /// Encrypts one part of a message, and returns it as a record that is ready to send.
     ///
-    /// * `more`: the byte that says whether the message continues in another record.
+    /// * `more`: a flag byte that tells the receiver whether more parts of the same message will
+    ///   follow.
     pub fn record(&mut self, more: u8, part: &[u8]) -> Vec<u8> {
         let plain = [&[more], part].concat();
         let mut sealed = vec![0; plain.len() + 16];
@@ -146,7 +150,8 @@ impl Insider {
         }
     }
 
-    /// Sends a greeting. Returns whether the node accepts the greeting, and the text of the answer.
+    /// Sends a `Hello` message to the node. Returns a pair: whether the node accepted the `Hello`
+    /// message, and the node's response as text.
     pub fn greet(&mut self, hello: &Hello) -> Option<(bool, String)> {
         self.say(&hello.encode());
         let answer = self.hear()?;
@@ -154,7 +159,7 @@ impl Insider {
         Some((welcome, String::from_utf8_lossy(&answer).into_owned()))
     }
 
-    /// Sends a request to the node, and returns the body of the answer.
+    /// Sends a request to the node, and returns the body of the response.
     pub fn ask(&mut self, number: u64, body: &[u8]) -> Option<Vec<u8>> {
         self.say(&[&[0], &number.to_be_bytes()[..], body].concat());
         let answer = self.hear()?;
@@ -181,8 +186,8 @@ pub fn read_portion(stream: &mut TcpStream) -> Option<Vec<u8>> {
     Some(body)
 }
 
-/// The greeting with which a node begins a connection. By default, the greeting comes from a node
-/// without a cluster.
+/// The first message that a node sends after the handshake, to introduce itself. The default
+/// `Hello` describes a sender that does not belong to any cluster.
 #[derive(Clone, Debug)]
 pub struct Hello {
     /// The oldest and the newest supported version of the protocol.
@@ -191,11 +196,12 @@ pub struct Hello {
     pub name: String,
     /// The address of the node, like `host:port`.
     pub address: String,
-    /// The highest feature level that the node supports.
+    /// The highest feature level (version of the Raft log's command set) that the sender supports.
     pub feature_level: u32,
-    /// Id of the cluster in which the node claims to be member 77.
+    /// The id of the cluster that the sender claims to belong to. The sender always claims raft
+    /// id 77.
     pub cluster: Option<[u8; 16]>,
-    /// Raft id of the member that should receive the greeting.
+    /// Raft id of the cluster member to which this `Hello` is addressed.
     pub to: Option<u64>,
 }
 
@@ -207,27 +213,29 @@ impl Default for Hello {
 }
 
 impl Hello {
-    /// Encodes the greeting as a CBOR array.
+    /// Encodes this `Hello` message as a CBOR array.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         let mut encoder = Encoder::new(&mut bytes);
         let mut write = || {
-            // The last three fields are optional, because older versions do not have them.
+            // The last three fields are optional, because older Tern versions do not send them.
             let fields = if self.to.is_some() { 14 } else { 11 };
             encoder.array(fields)?.array(2)?.u32(self.versions.0)?.u32(self.versions.1)?;
             match &self.cluster {
                 Some(cluster) => encoder.bytes(cluster)?.u64(77)?,
                 None => encoder.null()?.null()?,
             };
-            // The boot number, which is 1 at the first start.
+            // The sender's boot counter, which is 1 on the first boot.
             encoder.u64(1)?;
             encoder.str(&self.name)?.str(&self.address)?.u32(self.feature_level)?;
-            // The greeting says that the node has no seeds, no members and no devices, and is not
-            // joining a cluster.
+            // Write empty values for four fields: the seed list, the member count, the device
+            // count, and the flag that says whether the sender is joining a cluster.
             encoder.null()?.u32(0)?.u64(0)?.bool(false)?;
             if let Some(raft_id) = self.to {
-                // The value 0 means that the node does not know the time. The value null means that
-                // there is no other connection.
+                // A value of 0 for `started` means that the process start time is unknown. The
+                // `connection` field lets the receiver recognise a reconnect. This client sends
+                // null in the `connection` field, so the receiver cannot detect when this client
+                // reconnects.
                 encoder.i64(0)?.null()?.u64(raft_id)?;
             }
             Ok::<_, minicbor::encode::Error<core::convert::Infallible>>(())

@@ -1,8 +1,8 @@
-//! Kills a real server process with `kill -9` under load. The process dies at random times, and
-//! starts again with the same data folder.
+//! Kills a real server process with `kill -9` under load. The test kills the process at random
+//! times, and restarts it with the same data folder.
 //!
-//! After each restart, the server must still have everything that it has confirmed. The test checks
-//! delivered events, acknowledged uplinks, downlink counter values, and nonces.
+//! A restart must not lose anything that the server has confirmed. The test checks delivered
+//! events, acknowledged uplinks, downlink frame counters, and nonces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -25,7 +25,7 @@ const TRAFFIC: TrafficConfig = TrafficConfig {
 };
 /// How long a process runs before the test kills it, in milliseconds.
 const LIVES_MS: std::ops::Range<u64> = 300..2_200;
-/// Number of join-requests that the test replays after each start.
+/// Number of join-requests that the test replays after each restart.
 const REPLAYS: usize = 3;
 
 /// The topic of an event, and the event as JSON text with sorted keys.
@@ -40,8 +40,9 @@ fn told_of(delivery: &Delivery) -> (Told, Value) {
     (told(&delivery.topic, &body), body)
 }
 
-/// Reports whether an event can be a notice of one node. A notice is about a refusal, or about a
-/// downlink that no gateway could send. It is published but not written to the log.
+/// Returns whether the event might be an error notice. Nodes send error notices straight to MQTT
+/// subscribers, bypassing the Raft log. A node sends such a notice when it rejects a frame, or when
+/// no gateway could send a downlink. Such a notice is not stored in the event log.
 fn is_notice(body: &Value) -> bool {
     let codes = ["UPLINK_MIC", "UPLINK_F_CNT_RETRANSMISSION", "OTAA", "DOWNLINK_GATEWAY"];
     body["code"].as_str().is_some_and(|code| codes.contains(&code))
@@ -99,8 +100,9 @@ fn check_acknowledgements(ledger: &Ledger, log: &[Value]) -> usize {
         if !frame.fctrl.ack {
             continue;
         }
-        // The `tmst` of a downlink can fit both RX1 of one uplink and RX2 of an earlier uplink. The
-        // DevAddr shows which uplink the downlink answers.
+        // A downlink's `tmst` can be both the RX1 time of one uplink and the RX2 time of an earlier
+        // uplink. The two candidate uplinks come from different devices, so the downlink's DevAddr
+        // identifies the right one.
         let sent = ledger.answered(down, |sent| {
             matches!(sent, Sent::Data { device, confirmed: true, .. }
                 if traffic::dev_addr(*device) == frame.dev_addr)
@@ -116,7 +118,7 @@ fn check_acknowledgements(ledger: &Ledger, log: &[Value]) -> usize {
     acknowledged.len()
 }
 
-/// Checks that no two downlink frames have the same counter value.
+/// Checks that no two different downlink frames use the same frame counter.
 fn check_numbers(ledger: &Ledger) {
     let mut numbers = Numbers::default();
     ledger.downs.iter().for_each(|down| numbers.note(&down.bytes));
@@ -149,7 +151,7 @@ fn check_nonces(ledger: &Ledger) -> usize {
     by_dev_nonce.len()
 }
 
-/// Repeats join-requests that the server had already answered before it was killed.
+/// Replays join-requests that the server had already answered before it was killed.
 fn replay(tern: &Tern, traffic: &Traffic, next_tmst: &mut u32) {
     let answered: Vec<Sent> = {
         let ledger = traffic.ledger();
@@ -162,14 +164,15 @@ fn replay(tern: &Tern, traffic: &Traffic, next_tmst: &mut u32) {
     };
     for sent in answered {
         let Sent::Join { device, dev_nonce } = sent else { continue };
-        // Replays use the upper half of the gateway counter's range. The normal traffic uses the
-        // lower half of the counter's range.
+        // Give replayed join-requests `tmst` values above 2^31, so that they cannot be confused
+        // with the test's regular uplinks, which use lower values.
         traffic.replay(tern.udp(), device, dev_nonce, *next_tmst);
         *next_tmst += 1_000_003;
     }
 }
 
-/// Returns the next random number. The test prints the first seed, so that a run can be repeated.
+/// Returns the next random number. The test prints the initial seed, so that a run can be
+/// reproduced.
 fn draw(seed: &mut u64) -> u64 {
     *seed ^= *seed << 13;
     *seed ^= *seed >> 7;

@@ -1,5 +1,6 @@
-//! Helpers of the integration tests. The helpers run a `tern` process on its own ports and its
-//! command line, wait with a time limit, and simulate gateways, devices and networks.
+//! Helpers for the integration tests. The helpers start `tern` server processes on separate ports,
+//! run `tern` commands, and wait for conditions with a timeout. This crate also provides simulated
+//! gateways, LoRaWAN devices and IP networks.
 
 pub mod audit;
 pub mod balancer;

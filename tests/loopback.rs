@@ -1,6 +1,6 @@
-//! A node without network, disk and clock. The node's proposals are decided at once, and the test
-//! controls the time. The node is used for tests of the whole server, and for measurements without
-//! a disk.
+//! An in-memory node that uses no network, disk or real clock. The node's proposals are committed
+//! immediately, and the test controls the time. The in-memory node is used to test the server logic
+//! as a whole, and to measure performance without disk I/O.
 
 use std::net::SocketAddr;
 
@@ -18,13 +18,13 @@ use node::{CallId, Config, Effect, Founding, Input, Node};
 use store::model::{PasswordHash, Tenant, User};
 use store::{Entry, EventRow, Id, Nameplate, NodeId};
 
-/// The wall-clock time at which the monotonic clock is zero: 2026-11-20T17:46:40Z, in seconds since
-/// 1970.
+/// The node's initial wall-clock time, as a Unix timestamp in seconds (2026-11-20T17:46:40Z).
 const START: i64 = 1_795_196_800;
-/// The EUI of the gateway that every [`Loopback`] has.
+/// The EUI of the test gateway. Each [`Loopback`] registers one gateway, always with this EUI.
 pub const GATEWAY: &str = "0102030405060708";
 
-/// A node with its log and its output.
+/// An in-memory node for tests. This struct also records the node's log entries, outgoing datagrams
+/// and events.
 pub struct Loopback {
     node: Node,
     now: Duration,
@@ -32,7 +32,7 @@ pub struct Loopback {
     next_call: u64,
     /// The datagrams that the node has sent, in order.
     pub datagrams: Vec<(SocketAddr, Bytes)>,
-    /// The rows that the node has added to the event log.
+    /// The events that the node has added to the event log.
     pub rows: Vec<EventRow>,
     /// The entries of the replicated log, each with its index.
     pub log: Vec<(u64, Entry)>,
@@ -101,7 +101,7 @@ impl Loopback {
         self.datagram(&pull);
     }
 
-    /// Registers and activates an ABP device whose keys are derived from its number.
+    /// Registers and activates an ABP device whose keys are derived from the argument `number`.
     pub fn add_device(&mut self, number: u32) -> Abp {
         let abp = Abp::new(number);
         self.done(Operation::CreateDevice(Device {
@@ -124,7 +124,7 @@ impl Loopback {
         abp
     }
 
-    /// Calls an API operation as a user on the node's own host.
+    /// Calls an API operation, authenticated as a local user.
     pub fn call(&mut self, operation: Operation) -> Result<Outcome, ApiError> {
         self.next_call += 1;
         let (call, credentials) = (CallId(self.next_call), Credentials::Local);
@@ -151,7 +151,7 @@ impl Loopback {
         self.input(Input::Datagram { listener: 0, from, bytes });
     }
 
-    /// Advances the time by `duration`, and handles all timeouts that are due until then.
+    /// Advances the clock by `duration`, and handles all timeouts that expire in that period.
     pub fn pass(&mut self, duration: Duration) {
         let until = Instant::ZERO + self.now + duration;
         while let Some((at, _)) = self.node.poll_timeout().filter(|(at, _)| *at <= until) {
@@ -256,8 +256,8 @@ impl Abp {
         message.encode_1_0(&nwk, &app).expect("a legal frame")
     }
 
-    /// Returns an uplink in a PUSH_DATA. `tmst` is the value of the gateway's counter when the
-    /// gateway receives the uplink.
+    /// Builds an uplink, and returns it wrapped in a PUSH_DATA datagram. `tmst` is the value of the
+    /// gateway's microsecond counter when the gateway receives the uplink.
     pub fn push(&self, f_cnt: u32, confirmed: bool, tmst: u32) -> Vec<u8> {
         push_data(&self.uplink(f_cnt, confirmed), tmst)
     }

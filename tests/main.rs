@@ -1,4 +1,5 @@
-//! The only binary with integration tests. Each module of this binary tests one subject.
+//! All integration tests are compiled into this one binary. Each module of this binary tests one
+//! subject.
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,

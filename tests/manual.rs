@@ -1,5 +1,5 @@
-//! Generates `docs/invariants.md`, which lists the promises that the simulator checks. The text is
-//! taken from the files in `sim/invariants`.
+//! Generates `docs/invariants.md`, which lists the invariants that the simulator checks. The text
+//! is taken from the files in `sim/invariants`.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -28,7 +28,8 @@ These have no file of their own:
 |---|---|---|
 ";
 
-/// Invariants that are checked outside `sim/invariants`: number, title, and place of the checks.
+/// Invariants that are checked outside `sim/invariants`. Each entry gives the invariant's name, its
+/// description, and the file that checks it.
 const ELSEWHERE: [(&str, &str, &str); 6] = [
     (
         "S9",
@@ -49,7 +50,8 @@ const ELSEWHERE: [(&str, &str, &str); 6] = [
 
 /// One section of the page, which describes one invariant.
 struct Section {
-    /// Letter and number of the invariant. The page is sorted by letter, and then by number.
+    /// The letter and the number in the invariant's name, such as `S` and 10 for S10. The generated
+    /// page sorts the invariants by the letter in their names, and then by the number.
     order: (char, u32),
     title: String,
     text: String,
@@ -65,8 +67,9 @@ impl Section {
         format!("{}: {}", self.name(), self.title)
     }
 
-    /// Reads the file of an invariant, like `s10_one_log.rs`. Returns `None` if the file contains
-    /// no invariant.
+    /// Builds the manual's section about one invariant from its checker's source file, such as
+    /// `s10_one_log.rs`. Returns `None` if the file name does not begin with an invariant's ID,
+    /// such as `s10_`.
     fn read(path: &Path) -> Option<Self> {
         let file = path.file_name()?.to_str()?.to_owned();
         let (id, words) = file.strip_suffix(".rs")?.split_once('_')?;
@@ -80,12 +83,13 @@ impl Section {
     }
 }
 
-/// Returns the `//!` lines at the beginning of a source file. The function replaces links to Rust
-/// items by inline code.
+/// Returns the `//!` lines at the beginning of a source file. Links to Rust items are replaced with
+/// inline code.
 fn head_of(source: &str) -> String {
     let lines = source.lines().map_while(|line| line.strip_prefix("//!"));
     let lines = lines.map(|line| line.strip_prefix(' ').unwrap_or(line));
-    // Write a heading of the comment in bold, because only invariants have headings on the page.
+    // Convert Markdown headings in the doc comment to bold text, because the generated page
+    // reserves headings for the invariants' titles.
     let lines = lines.map(|line| match line.trim_start_matches('#') {
         rest if rest.len() < line.len() => format!("**{}**", rest.trim()),
         _ => line.to_owned(),
@@ -95,7 +99,8 @@ fn head_of(source: &str) -> String {
     let mut rest = text.as_str();
     while let Some((before, after)) = rest.split_once("[`") {
         let Some((name, behind)) = after.split_once("`]") else { break };
-        // A link like `[`x`](target)` points to source code, so the page contains only its text.
+        // Rustdoc links do not work in the generated Markdown page. Keep each link's text, and
+        // remove the parenthesized path that follows it.
         let behind = match behind.strip_prefix('(').and_then(|link| link.split_once(')')) {
             Some((_, behind)) => behind,
             None => behind,
@@ -106,8 +111,9 @@ fn head_of(source: &str) -> String {
     plain + rest
 }
 
-/// Splits a text like `S1, keystream: for each ..` into title and description. If the text has no
-/// title, the whole text is the description.
+/// Splits an invariant's doc comment into a title and a description. For example, if the comment on
+/// invariant S1 begins with `S1, keystream:`, the title is "keystream". If the text has no title,
+/// the whole text is the description.
 fn title_of(name: &str, head: &str) -> (Option<String>, String) {
     const TITLE_MAX: usize = 60;
     let is_between =
@@ -128,7 +134,7 @@ fn title_of(name: &str, head: &str) -> (Option<String>, String) {
     (title, first + letters.as_str())
 }
 
-/// Returns the last part of a link to a heading, as GitHub generates it.
+/// Returns the anchor (URL fragment) that GitHub generates for a heading.
 fn anchor(heading: &str) -> String {
     let kept =
         heading.chars().filter(|one| one.is_alphanumeric() || matches!(one, ' ' | '-' | '_'));

@@ -1,6 +1,7 @@
-//! Builds a simulated network for one test. Each host has its own network namespace. Another
-//! namespace contains the bridge between the hosts, and the test itself runs there. Building the
-//! network requires root rights and the command `ip`.
+//! Builds a simulated network for one test. Each host has its own network namespace. A separate
+//! namespace contains the Ethernet bridge that connects the hosts. The test itself runs in the same
+//! namespace as the Ethernet bridge. Creating the network namespaces requires root privileges and
+//! the `ip` command.
 
 use std::fs::File;
 use std::net::Ipv4Addr;
@@ -10,14 +11,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-/// The names of all namespaces begin with this text and the process id.
+/// The name of every test namespace begins with this prefix, followed by the process id.
 const PREFIX: &str = "tern-test-";
 
-/// A network of hosts, whose namespaces are removed when this value is dropped.
+/// A network of simulated hosts. Dropping this value removes the hosts' namespaces.
 #[derive(Debug)]
 pub struct Network {
     hosts: u8,
-    /// Tells this network apart from the other networks of this process.
+    /// Distinguishes this network from the other networks that the same process has created.
     number: u32,
 }
 
@@ -32,7 +33,7 @@ fn run(arguments: &[&str]) {
     ip(arguments).unwrap_or_else(|why| panic!("{why}"));
 }
 
-/// Removes the namespaces that killed tests have left behind.
+/// Removes network namespaces that were left behind when an earlier test process was killed.
 fn sweep() {
     let Ok(all) = std::fs::read_dir("/run/netns") else { return };
     for one in all.flatten().filter_map(|one| one.file_name().into_string().ok()) {
@@ -45,9 +46,10 @@ fn sweep() {
 }
 
 impl Network {
-    /// Builds a network with the hosts 1 to `hosts`, and connects each host to the bridge.
+    /// Builds a network of hosts numbered from 1 to `hosts`, and connects each host to the Ethernet
+    /// bridge.
     ///
-    /// * Errors: the text says why this machine cannot create network namespaces.
+    /// * Errors: the message explains why this machine cannot create network namespaces.
     pub fn build(hosts: u8) -> Result<Self, String> {
         sweep();
         static BUILT: AtomicU32 = AtomicU32::new(0);
@@ -57,8 +59,11 @@ impl Network {
         ip(&["-n", &hub, "link", "add", "bridge", "type", "bridge"])?;
         ip(&["-n", &hub, "link", "set", "lo", "up"])?;
         ip(&["-n", &hub, "link", "set", "bridge", "up"])?;
-        // The bridge connects to hosts from the address that it gets first. Hosts can send to this
-        // address even while the bridge's other addresses are blocked.
+        // Linux uses the Ethernet bridge's first IP address as the source address when the test
+        // connects to a host. Assign the `Self::hub()` address to the bridge first, so that it
+        // becomes the source address of the test's connections. No injected network fault ever
+        // blocks this address. This way, the test process can always receive replies from the
+        // simulated hosts.
         ip(&["-n", &hub, "address", "add", &format!("{}/24", Self::hub()), "dev", "bridge"])?;
         for host in 1..=hosts {
             let (space, port) = (network.name(host), format!("port{host}"));
@@ -70,8 +75,10 @@ impl Network {
             ip(&["-n", &space, "address", "add", &address, "dev", "eth0"])?;
             ip(&["-n", &space, "link", "set", "lo", "up"])?;
             ip(&["-n", &space, "link", "set", "eth0", "up"])?;
-            // The address at which other hosts reach this host. This address belongs to the bridge,
-            // so that a relay on the bridge sees all traffic.
+            // Add the IP address that other hosts use to reach this host. That address belongs to
+            // the Ethernet bridge, not to the host's own network interface. The test's TCP proxy
+            // (`Relay`) can thus listen on the address and intercept the host's incoming
+            // connections.
             let front = format!("{}/24", Self::front(host));
             ip(&["-n", &hub, "address", "add", &front, "dev", "bridge"])?;
         }
@@ -84,31 +91,32 @@ impl Network {
         format!("{PREFIX}{}-{}-{host}", std::process::id(), self.number)
     }
 
-    /// Returns the host's own address.
+    /// Returns the IP address of the host's own network interface.
     pub fn host(host: u8) -> Ipv4Addr {
         Ipv4Addr::new(10, 213, 0, host)
     }
 
-    /// Returns the address on the bridge for a relay in front of a host.
+    /// Returns the IP address on which the test's TCP proxy (`Relay`) accepts connections for the
+    /// given host. The address belongs to the Ethernet bridge.
     pub fn front(host: u8) -> Ipv4Addr {
         Ipv4Addr::new(10, 213, 0, 100 + host)
     }
 
-    /// Returns the bridge's own address.
+    /// Returns the primary IP address of the Ethernet bridge.
     pub fn hub() -> Ipv4Addr {
         Ipv4Addr::new(10, 213, 0, 254)
     }
 
-    /// Moves this thread into the namespace of the bridge. Threads and processes that this thread
-    /// starts later also run in this namespace.
+    /// Moves the calling thread into the network namespace of the Ethernet bridge. Threads and
+    /// processes that the calling thread spawns afterwards inherit the namespace.
     pub fn enter(&self) {
         let space = File::open(format!("/run/netns/{}", self.name(0))).expect("it was made");
         move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network))
             .expect("whoever made it may enter it");
     }
 
-    /// Returns a script that runs a program in the namespace of a host, and passes on its
-    /// arguments.
+    /// Returns a shell script that runs `program` in a host's network namespace. The script
+    /// forwards its own arguments to the program.
     pub fn script(&self, host: u8, program: &str) -> String {
         format!("#!/bin/sh\nexec ip netns exec {} '{program}' \"$@\"\n", self.name(host))
     }

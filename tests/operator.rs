@@ -1,5 +1,5 @@
-//! Tests one node with typical problems: no free space on the disk, guesses at the admin's
-//! password, idle connections, and a restart.
+//! Tests how a single node handles typical problems: a full disk, password-guessing attacks on the
+//! admin account, idle connections, and a restart.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
@@ -68,7 +68,8 @@ fn login(tern: &Tern, from: [u8; 4], password: &str) -> u16 {
     stream.set_read_timeout(Some(SOON)).unwrap();
     let body = json!({"email": "admin", "password": password}).to_string();
     let length = body.len();
-    // The server must report the caller's address even if the token in the request is invalid.
+    // The server rate-limits login attempts per IP address. Send a bogus bearer token, to check
+    // that a token does not let a client evade the rate limit.
     let request = format!(
         "POST /api/internal/login HTTP/1.1\r\nHost: tern\r\nConnection: close\r\n\
          Authorization: Bearer x\r\nContent-Length: {length}\r\n\r\n{body}"
@@ -116,8 +117,8 @@ fn idle_connections_do_not_shut_out_a_health_check() {
     let mut tern = prepared();
     tern.set("http.connections_max", "20");
     tern.start_again();
-    // The first 30 connections send nothing. The last 10 connections send one request and then stay
-    // open.
+    // The first 30 connections send nothing. Each of the remaining 10 connections sends one request
+    // and then stays open.
     let connect = || TcpStream::connect(tern.http()).unwrap();
     let mut idle: Vec<TcpStream> = (0..40).map(|_| connect()).collect();
     for stream in idle.iter_mut().skip(30) {

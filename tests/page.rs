@@ -4,11 +4,11 @@
 use std::fs;
 use std::path::Path;
 
-/// Compares the page `docs/NAME` with the generated text `made`, line by line. With `TERN_BLESS=1`,
-/// first writes the generated text into the page.
+/// Compares the manual page `docs/NAME` with the generated text, line by line. If `TERN_BLESS=1` is
+/// set, this function first overwrites `docs/NAME` with the generated text.
 ///
-/// * `command`: the command that updates the page. The error message for an outdated page contains
-///   `command`.
+/// * `command`: the shell command that regenerates the manual page. If the page is out of date, the
+///   panic message tells the user to run this command.
 pub(crate) fn hold(name: &str, made: &str, command: &str) {
     let folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
     let root = folders.into_iter().find(|folder| folder.join("Cargo.lock").exists());

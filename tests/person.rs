@@ -1,5 +1,5 @@
-//! Tests that a command that deletes something asks for confirmation on a terminal, but not in a
-//! script.
+//! Tests the confirmation prompt of the `delete` commands. The commands must ask for confirmation
+//! on a terminal. The commands must not prompt for confirmation when they are run from a script.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -40,7 +40,8 @@ fn a_deletion_says_what_goes_and_asks_a_person_alone() {
     let said = at_terminal(&tern, "user delete admin", "n\n");
     assert!(said.contains("the last administrator"), "{said}");
 
-    // Without a terminal, the command asks nothing and only reports the deletion.
+    // When the command is not run from a terminal, it skips the confirmation prompt and prints only
+    // the result.
     assert_eq!(tern.ok(&["application", "delete", "hall"]).trim(), "application hall deleted");
     let said = at_terminal(&tern, "application delete office --yes", "");
     assert!(said.contains("1 device") && said.contains("application office deleted"), "{said}");

@@ -10,14 +10,15 @@ use std::time::{Duration, Instant};
 
 use crate::wall_clock::WallClock;
 
-/// Longest time from the start of the process until it is ready. A start should take half a second,
-/// but can take much longer on a busy test machine.
+/// Maximum time to wait for a newly started process to become ready. Startup normally takes half a
+/// second, but can take much longer on a busy test machine.
 const READY_WITHIN: Duration = Duration::from_secs(30);
 /// The default ports of `tern serve`, to which each test adds an offset.
 const UDP: [u16; 2] = [1700, 1680];
 const TCP: [u16; 3] = [1883, 8080, 6369];
 
-/// Settings for all tests: the server listens only on this machine, and reserves little disk space.
+/// Settings for all tests: the server listens only on the loopback interface, and reserves little
+/// disk space.
 const LOOPBACK: [&str; 4] = [
     "listen.gateways=127.0.0.1:1700, 127.0.0.1:1680",
     "listen.mqtt=127.0.0.1:1883",
@@ -38,7 +39,8 @@ pub struct Tern {
 }
 
 impl Tern {
-    /// Starts `tern serve` with a region and further arguments, and waits until it is ready.
+    /// Starts `tern serve` with the given region and extra arguments, and waits until the server is
+    /// ready.
     pub fn start(binary: &Path, region: &str, arguments: &[&str]) -> Self {
         let mut tern = Self::prepare(binary, region, arguments);
         tern.start_again();
@@ -61,27 +63,29 @@ impl Tern {
         }
     }
 
-    /// Sets a server setting, which takes effect at the next start.
+    /// Changes a server setting. The change takes effect the next time the server starts.
     pub fn set(&mut self, name: &str, value: &str) {
         self.arguments.extend(["--set".to_owned(), format!("{name}={value}")]);
     }
 
-    /// Sets an environment variable, which takes effect at the next start.
+    /// Sets an environment variable for the server. The change takes effect the next time the
+    /// server starts.
     pub fn export(&mut self, name: &'static str, value: &str) {
         self.environment.push((name, value.into()));
     }
 
-    /// Sets the program that runs the server from its next start on, and all commands.
+    /// Selects the `tern` binary to use. Later command-line calls run the selected binary straight
+    /// away. A running server keeps using the old binary until it is restarted.
     pub fn use_binary(&mut self, binary: &Path) {
         binary.clone_into(&mut self.binary);
     }
 
-    /// Sets the wall clock that the process uses from its next start on.
+    /// Sets the wall clock that the server will use the next time it starts.
     pub fn use_clock(&mut self, clock: &WallClock) {
         self.environment.extend(clock.environment());
     }
 
-    /// Makes the server listen at `host` instead of 127.0.0.1.
+    /// Makes the server listen on the given IP address instead of 127.0.0.1.
     pub fn live_at(&mut self, host: Ipv4Addr) {
         self.host = host;
         self.set("listen.gateways", &format!("{host}:1700, {host}:1680"));
@@ -90,18 +94,19 @@ impl Tern {
         self.set("listen.peers", &format!("{host}:6369"));
     }
 
-    /// Uses the same port offset as the server `other`. The two servers must listen at different
-    /// addresses.
+    /// Makes this server use the same port numbers as the server `other`. The two servers must then
+    /// listen on different IP addresses.
     pub fn move_ports_like(&mut self, other: &Self) {
         self.offset = other.offset;
     }
 
-    /// Uses no port offset. The server must have a network namespace of its own.
+    /// Makes the server listen on Tern's default ports, instead of ports chosen for the test. The
+    /// server must have a network namespace of its own.
     pub fn use_usual_ports(&mut self) {
         self.offset = 0;
     }
 
-    /// Waits until the process has ended by itself.
+    /// Waits for the process to exit on its own.
     pub fn ended(&mut self, within: Duration) -> std::process::ExitStatus {
         let mut child = self.child.take().expect("running");
         let since = Instant::now();
@@ -176,7 +181,7 @@ impl Tern {
         self.get("/health/ready").is_some_and(|(status, _)| status == 200)
     }
 
-    /// Kills the process as `kill -9` does, so that it cannot write its data to the disk.
+    /// Kills the process as `kill -9` does, so that it has no chance to flush data to disk.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("our own child");
@@ -191,7 +196,7 @@ impl Tern {
         assert!(sent.success(), "kill -{name} {pid}");
     }
 
-    /// Stops the server with SIGTERM. The process must end without an error status.
+    /// Stops the server with SIGTERM. The process must exit with a success status.
     pub fn stop(&mut self) {
         let Some(mut child) = self.child.take() else { return };
         let pid = child.id().to_string();
@@ -200,7 +205,7 @@ impl Tern {
         assert!(status.success(), "graceful stop: {status}\n{}", self.log());
     }
 
-    /// Runs another `tern` command that uses this server's local socket.
+    /// Runs a `tern` command that talks to this server through its Unix socket.
     pub fn run(&self, arguments: &[&str]) -> Output {
         plain(&self.binary)
             .args(arguments)
@@ -219,7 +224,8 @@ impl Tern {
         out.into_owned()
     }
 
-    /// Runs a `tern` command with `--json`, which must succeed, and returns its output as JSON.
+    /// Runs a `tern` command with `--json`, and returns the parsed output. Panics if the command
+    /// fails.
     pub fn json(&self, arguments: &[&str]) -> serde_json::Value {
         let mut all = arguments.to_vec();
         all.push("--json");
@@ -254,13 +260,14 @@ impl Tern {
         self.child.as_ref().expect("running").id()
     }
 
-    /// Returns the number that this server adds to each default port.
+    /// Returns the offset by which this server's ports are shifted from the defaults, to avoid
+    /// conflicts with other tests.
     pub fn port_offset(&self) -> u16 {
         self.offset
     }
 
-    /// Returns the address for connections from other nodes, even if the server does not listen
-    /// there.
+    /// Returns the address that the test has allocated to this server for connections from other
+    /// nodes. The server does not necessarily have this port open.
     pub fn peers(&self) -> SocketAddr {
         (self.host, TCP[2] + self.offset).into()
     }
@@ -287,8 +294,8 @@ impl Drop for Tern {
     }
 }
 
-/// Creates a command that does not inherit environment variables like `TERN_KILLS`. A server would
-/// read every `TERN_` variable as a setting.
+/// Creates a command that does not inherit `TERN_` environment variables, such as `TERN_KILLS`. If
+/// a server inherited these test variables, it would try to interpret them as its own settings.
 pub fn plain(program: &Path) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
@@ -299,9 +306,11 @@ pub fn plain(program: &Path) -> Command {
     command
 }
 
-/// Finds an offset at which all ports of a node are free. Two servers of one test run never get the
-/// same offset. All ports are below 28,500: `tern demo` uses the ports above, and Linux uses those
-/// from 32,768 on for outgoing connections, so a restarted server would find its port taken.
+/// Finds a port offset for a node. The offset is added to each default port, and all the resulting
+/// ports must be free. No two servers in the same test run get the same port offset. The offset
+/// keeps all ports below 28,500. The ports above 28,500 are left for `tern demo`. Linux uses ports
+/// from 32,768 upwards for outgoing connections. If a server used such a high port, another process
+/// might take the port while the server restarts.
 fn free_offset() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let start = u16::try_from(std::process::id() % 104).expect("small") * 100;
@@ -315,8 +324,8 @@ fn free_offset() -> u16 {
     }
 }
 
-/// Waits until `condition` returns a value. Panics with the text `what` if the condition takes
-/// longer than `within`.
+/// Polls `condition` until it returns `Some`, and returns the value. Panics with the message in
+/// `what` if the timeout `within` expires first.
 pub fn eventually<T>(what: &str, within: Duration, mut condition: impl FnMut() -> Option<T>) -> T {
     let since = Instant::now();
     loop {

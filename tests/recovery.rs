@@ -1,6 +1,6 @@
-//! Tests the recovery from disasters. A backup is restored on an empty machine, or a cluster
-//! permanently loses its majority. The devices continue to work, and no downlink counter value or
-//! JoinNonce is used twice.
+//! Tests disaster recovery. Some tests restore a backup on an empty machine. Other tests recover a
+//! cluster that has permanently lost its quorum. The devices must keep working, and the server must
+//! never reuse a downlink frame counter or a JoinNonce.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,8 +18,8 @@ use tests::{Tern, eventually};
 const GATEWAY: &str = "0016c001ff10a235";
 const KEY: &str = "00112233445566778899aabbccddeeff";
 const DEVICES: [&str; 2] = ["70b3d57ed0001234", "70b3d57ed0001235"];
-/// Time limit for an uplink and its answer. The limit includes two receive windows and a margin for
-/// a busy machine.
+/// Timeout for sending an uplink and receiving the reply. The timeout covers both receive windows,
+/// plus a margin for a busy machine.
 const EXCHANGE: Duration = Duration::from_secs(12);
 const SOON: Duration = Duration::from_secs(40);
 const PASSPHRASE: &str = "correct horse battery";
@@ -43,7 +43,7 @@ fn provision(node: &Tern) {
     }
 }
 
-/// All downlink counter values and JoinNonces that the nodes have sent over the air.
+/// All downlink frame counters and JoinNonces that the nodes have sent over the air.
 #[derive(Default)]
 struct Ledger {
     numbers: Numbers,
@@ -133,7 +133,8 @@ fn a_backup_and_its_passphrase_are_enough_on_an_empty_machine() {
     ledger.join(&site, DEVICES[0]);
     ledger.uplink(&site, DEVICES[0]);
     old.ok(&["backup", &file, &option, &phrase]);
-    // The cluster continues after the backup. The backup contains none of the following events.
+    // The cluster keeps handling traffic after the backup has been taken. The following uplink and
+    // OTAA join are therefore missing from the backup.
     ledger.uplink(&site, DEVICES[0]);
     ledger.join(&site, DEVICES[1]);
 
@@ -160,7 +161,8 @@ fn a_backup_and_its_passphrase_are_enough_on_an_empty_machine() {
     assert_eq!(kinds[..2], ["join", "up"], "the old events are there, and new ones follow");
 }
 
-/// Returns a running node, its backup file, and the command-line options for the passphrase.
+/// Starts a node and takes an encrypted backup of it. Returns the running node, the path of its
+/// backup file, and the command-line arguments that supply the passphrase.
 fn backup(folder: &Path) -> (Tern, PathBuf, [String; 2]) {
     let file = folder.join("tern.bak");
     let [option, phrase] = with_passphrase(folder, PASSPHRASE);
@@ -208,7 +210,7 @@ fn a_file_that_is_no_whole_backup_is_refused_in_words() {
     assert!(!empty.data().join("tern.redb").exists());
 }
 
-/// Waits until the cluster has this number of voters.
+/// Waits until the cluster has the given number of voters.
 fn all_vote(node: &Tern, count: usize) {
     eventually("all vote", SOON, || {
         let info = node.json(&["cluster", "status"]);
@@ -236,7 +238,8 @@ fn a_survivor_shows_what_it_knows_and_goes_on_alone() {
     assert!(!done && text.contains("has a majority"), "{text}");
     second.kill();
     third.kill();
-    // Restart the survivor, because an operator would probably try this first.
+    // An operator's first reaction to losing the quorum would probably be to restart the remaining
+    // node, so do that here.
     survivor.kill();
     survivor.spawn();
     let listed = eventually("it shows its devices", SOON, || {
@@ -262,7 +265,7 @@ fn a_survivor_shows_what_it_knows_and_goes_on_alone() {
     assert_eq!(survivor.json(&["cluster", "status"])["clusterId"], after["clusterId"]);
 }
 
-/// Two of three machines are lost, and only a copy of the third folder is left.
+/// Both machines of a two-node cluster are lost, and only a copy of one node's data folder remains.
 #[test]
 fn a_survivor_on_a_copied_folder_can_go_on_alone() {
     let mut nodes = [1, 2].map(prepared);
@@ -291,7 +294,9 @@ fn a_survivor_on_a_copied_folder_can_go_on_alone() {
     assert_eq!(survivor.json(&["device", "list"])["totalCount"], json!(2));
 }
 
-/// A node that has left its cluster goes on with its nightly backup.
+/// A nightly backup job might keep running on a node that has left its cluster. A node that has
+/// left its cluster has no devices or other data, so its backups are empty. An empty backup must
+/// not overwrite the cluster's last good backup.
 #[test]
 fn an_empty_node_does_not_replace_the_backup_of_a_cluster_with_devices() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,9 +1,9 @@
-//! A relay between two nodes that acts as an attacker on the wire. The relay records all bytes,
-//! delays or blocks them, and alters single messages.
+//! A TCP proxy that sits between two nodes and acts as a man-in-the-middle attacker. The proxy
+//! records all bytes, and can delay or block the traffic or alter individual messages.
 //!
-//! The relay does not know any key. The relay only knows that each message begins with its length
-//! (two bytes, big-endian). The first two messages of the caller and the first message of the other
-//! node form the handshake.
+//! The proxy does not know any encryption keys. The proxy knows only that each message begins with
+//! its length (two bytes, big-endian). The handshake consists of the connecting node's first two
+//! messages and the accepting node's first message.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -12,61 +12,64 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// While the relay blocks all data, it checks at this interval whether the blocking has ended.
+/// While the proxy is blocking all data, it checks at this interval whether the block has been
+/// lifted.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// The direction of a message through the relay.
+/// The direction in which a message travels through the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// From the caller to the node behind the relay.
+    /// The message travels from the connecting node to the accepting node.
     Up,
-    /// From the node behind the relay to the caller.
+    /// The message travels from the accepting node to the connecting node.
     Down,
 }
 
-/// How the relay changes one message.
+/// A way in which the proxy can tamper with one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trick {
-    /// The relay flips one bit of the message. Bit 0 is the first bit of the message's length
-    /// field, and bit -1 is the last bit of the message.
+    /// The proxy flips the bit at the given index in the message. Bits are counted from 0, starting
+    /// at the message's length prefix. Negative indexes count from the end, so -1 is the message's
+    /// last bit.
     Flip(isize),
-    /// The relay sends the message twice.
+    /// The proxy forwards the message twice.
     Twice,
-    /// The relay drops the message.
+    /// The proxy drops the message.
     Omit,
-    /// The relay inserts the given bytes before the message.
+    /// The proxy inserts the given bytes before the message.
     Before(Vec<u8>),
-    /// The relay forwards only the beginning of the message, with this number of bytes.
+    /// The proxy truncates the message to the given number of bytes.
     Cut(usize),
 }
 
-/// The network conditions that the relay simulates for all messages.
+/// The network conditions that the proxy simulates for all messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Weather {
     /// Minimum delay of every message.
     pub delay: Duration,
-    /// Upper limit of an additional random delay.
+    /// Upper limit of the random time that is added to `delay` for each message.
     pub jitter: Duration,
-    /// Whether the relay blocks all data. Blocked data is delivered when the blocking ends, as TCP
-    /// does after a network fault.
+    /// Whether the proxy blocks all data. Blocked data is delivered when the block is lifted, just
+    /// as TCP delivers data after a network outage.
     pub blackhole: bool,
 }
 
-/// The record of one connection through the relay.
+/// A recording of one connection through the proxy.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
-    /// The original messages from the caller.
+    /// The original, unaltered messages sent by the connecting node.
     pub up: Vec<Vec<u8>>,
-    /// The messages from the node behind the relay, before the relay changed them.
+    /// The messages that the accepting node sent, recorded before the proxy altered any of them.
     pub down: Vec<Vec<u8>>,
-    /// The side that closed the connection first. `Up` means that the caller closed the connection.
+    /// Which side closed the connection first. `Way::Up` means that the connecting node closed the
+    /// connection first, and `Way::Down` means that the accepting node did.
     pub ended: Option<Way>,
-    /// Whether the relay changed a message of this connection.
+    /// Whether the proxy tampered with a message on this connection.
     pub meddled: bool,
 }
 
 impl Recording {
-    /// Returns all bytes that one side has sent.
+    /// Returns all bytes that were sent in the given direction.
     pub fn bytes(&self, way: Way) -> Vec<u8> {
         match way {
             Way::Up => self.up.concat(),
@@ -91,7 +94,7 @@ struct Shared {
     stop: AtomicBool,
 }
 
-/// A relay in front of one node, which stops when it is dropped.
+/// A TCP proxy for the incoming connections of one node. Dropping this value stops the proxy.
 pub struct Relay {
     shared: Arc<Shared>,
     address: SocketAddr,
@@ -108,8 +111,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Relay {
-    /// Listens at the address `at` (port 0 means any port), and connects each caller to the node at
-    /// `to`.
+    /// Starts a proxy that listens on the address `at` and forwards each connection to the address
+    /// `to`. Port 0 in `at` selects any free port.
     pub fn start(at: SocketAddr, to: SocketAddr) -> Self {
         let listener = TcpListener::bind(at).expect("a port for the relay");
         let address = listener.local_addr().expect("it is bound");
@@ -127,40 +130,42 @@ impl Relay {
         Self { shared, address }
     }
 
-    /// Returns the address of the relay.
+    /// Returns the address on which the proxy listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Sets delay and blocking for all further messages.
+    /// Sets the simulated network conditions (delay, jitter and blocking) for all subsequent
+    /// messages.
     pub fn weather(&self, weather: Weather) {
         *locked(&self.shared.weather) = weather;
     }
 
-    /// Changes one message that travels in the direction `way`. `trick` determines how the relay
-    /// changes the message. `at` is the number of the message in its connection, counted from 0.
+    /// Makes the proxy tamper with one message that travels in the given direction. `trick`
+    /// specifies how the proxy alters the message. The messages of each connection are numbered
+    /// from 0. The proxy alters the next message whose number is `at` or higher.
     pub fn meddle(&self, way: Way, at: usize, trick: Trick) {
         *locked(&self.shared.plan) = Some(Plan { way, at, trick });
     }
 
-    /// Returns the records of all connections since the start.
+    /// Returns the recordings of all connections since the proxy started.
     pub fn recordings(&self) -> Vec<Recording> {
         locked(&self.shared.recordings).clone()
     }
 
-    /// Returns the numbers of the connections in which the relay changed a message.
+    /// Returns the indexes of the connections on which the proxy tampered with a message.
     pub fn meddled(&self) -> Vec<usize> {
         let recordings = locked(&self.shared.recordings);
         let all = recordings.iter().enumerate().filter(|(_, one)| one.meddled);
         all.map(|(number, _)| number).collect()
     }
 
-    /// Returns the number of connections since the start.
+    /// Returns the number of connections since the proxy started.
     pub fn count(&self) -> usize {
         locked(&self.shared.recordings).len()
     }
 
-    /// Closes all connections through the relay.
+    /// Closes all connections through the proxy.
     pub fn cut(&self) {
         for stream in locked(&self.shared.streams).drain(..) {
             let _ = stream.shutdown(Shutdown::Both);
@@ -172,7 +177,7 @@ impl Drop for Relay {
     fn drop(&mut self) {
         self.shared.stop.store(true, Ordering::Release);
         self.cut();
-        // Connect once, so that the listener's thread wakes up and ends.
+        // Connect to the listener, so that its thread wakes up and exits.
         let _ = TcpStream::connect(self.address);
     }
 }
@@ -188,7 +193,8 @@ fn accept(shared: &Arc<Shared>, listener: &TcpListener) {
     }
 }
 
-/// Connects a caller to the node, and forwards the data in both directions.
+/// Handles one incoming connection: connects to the target node, and forwards the data in both
+/// directions.
 fn carry(shared: &Arc<Shared>, caller: TcpStream) {
     shared.wait_while_held();
     let Ok(node) = TcpStream::connect(shared.to) else { return };
@@ -209,7 +215,7 @@ fn carry(shared: &Arc<Shared>, caller: TcpStream) {
     }
 }
 
-/// Reads messages from one stream until it ends.
+/// Reads messages from one stream until the stream is closed.
 fn read(
     shared: &Shared,
     number: usize,
@@ -274,7 +280,7 @@ impl Shared {
         delay + jitter.mul_f64(share)
     }
 
-    /// Records a message, and returns what the relay forwards in its place.
+    /// Records a message, applies any planned tampering to it, and returns the data to forward.
     fn pass(&self, number: usize, way: Way, portion: Vec<u8>) -> Vec<Vec<u8>> {
         let mut recordings = locked(&self.recordings);
         let recording = &mut recordings[number];

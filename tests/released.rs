@@ -1,6 +1,6 @@
-//! Tests that the current version opens a data folder of the released version and keeps everything
-//! in it. The data folder contains users, keys, devices with their counters, queues, events,
-//! retained messages, and messages for disconnected clients.
+//! Tests that the current build of Tern can open a data folder written by the previous release
+//! without losing anything. The data folder contains users, keys, devices, frame counters, downlink
+//! queues, events, retained messages, and messages for disconnected clients.
 //!
 //! The file `data/released/README.md` describes the data folders of released versions, and how they
 //! were made.
@@ -22,30 +22,34 @@ use tests::talker::Talker;
 use tests::traffic::{self, Traffic, TrafficConfig};
 use tests::{Tern, eventually};
 
-/// Fields about gateway connections. The values of these fields are not stored, so they change when
-/// the server restarts.
+/// API fields that describe the current state of a gateway's connection. The server does not
+/// persist a gateway's connection state, so a server restart changes these fields.
 const LIVE: [&str; 3] = ["pullAge", "state", "lastSeenAt"];
 const SOON: Duration = Duration::from_secs(20);
 
-/// Checks that `today`, the answer of the current version, contains all values of `then`, the
-/// answer of the released version. The answer of the current version can contain additional values.
+/// Checks that the API returns the same values after the upgrade as before. The first argument is
+/// the API response that the previous release of Tern gave before the upgrade. The second argument
+/// is the API response after the upgrade to the current build of Tern. The current build's response
+/// is allowed to contain additional fields.
 ///
-/// * Errors: the first difference between the two answers.
+/// * Errors: a description of the first difference between the two responses.
 fn holds(then: &Value, today: &Value, place: &str) -> Result<(), String> {
     let differs = || Err(format!("{place}: {then} is {today} today"));
     match (then, today) {
         (Value::Object(then), Value::Object(today)) => then
             .iter()
             .filter(|(name, _)| !(LIVE.contains(&name.as_str()) && place.contains("gateway")))
-            // For a device without a fixed JoinEUI, the released version shows zeros. The current
-            // version shows the JoinEUI with which the device has joined.
+            // Ignore an all-zero JoinEUI. The previous release returns all zeros if a device has no
+            // fixed JoinEUI. Newer versions report the JoinEUI from the device's join-request
+            // instead.
             .filter(|(name, value)| *name != "joinEui" || **value != "0000000000000000")
             .try_for_each(|(name, value)| {
                 let found = today.get(name).unwrap_or(&Value::Null);
                 holds(value, found, &format!("{place}/{name}"))
             }),
-        // The current version can return more events than the released version. The current version
-        // also completes uplinks that the released version had left unfinished.
+        // The event log is allowed to be longer after the upgrade than before. The previous release
+        // might have left unprocessed uplinks in the data folder. The new version of Tern processes
+        // the leftover uplinks at boot, and writes an event for each one.
         (Value::Array(then), Value::Array(today))
             if then.len() == today.len() || (place == "events" && then.len() < today.len()) =>
         {
@@ -84,7 +88,7 @@ impl Released {
         self.then.pointer(pointer).and_then(Value::as_str).expect("a text")
     }
 
-    /// Checks that the API returns the same answers as the released version.
+    /// Checks that the API returns the same responses as it did in the previous release.
     fn answers_the_same(&self) {
         for (path, then) in self.then["answers"].as_object().unwrap() {
             let (status, today) = self.tern.call("GET", path, "");
@@ -108,7 +112,8 @@ impl Released {
         answer.split(' ').nth(1).unwrap().parse().unwrap()
     }
 
-    /// Checks that API keys and passwords give the same access as in the released version.
+    /// Checks that API keys and passwords grant the same access as they did in the previous
+    /// release.
     fn lets_the_same_people_in(&self) {
         let (admin, reader) = (self.text("/adminToken"), self.text("/readerToken"));
         let office = format!("/api/devices?limit=1&applicationId={}", self.text("/office"));
@@ -123,8 +128,9 @@ impl Released {
         }
     }
 
-    /// Checks that a device that has already joined can continue its session. The server accepts
-    /// the uplink of the device, and answers it with an unused counter value.
+    /// Checks that an already activated device can continue its session. The server must accept and
+    /// acknowledge the device's uplink. The acknowledgement must not reuse a downlink frame
+    /// counter.
     fn goes_on_with_a_device(&self) {
         let device = &self.then["joined"];
         let key = |name: &str| device[name].as_str().unwrap().parse::<Key>().unwrap();
@@ -167,8 +173,8 @@ impl Released {
         eventually("it counts", SOON, || (counts() == Some(u64::from(fcnt) + 1)).then_some(()));
     }
 
-    /// Checks which messages a client receives when it returns to its session or subscribes to
-    /// `filter`.
+    /// Checks that a client receives the expected messages when it resumes its session, or when it
+    /// subscribes to `filter`.
     fn client_gets(&self, config: ClientConfig, filter: Option<&str>, wanted: &[(&str, &str)]) {
         let origin = Instant::now();
         let now = || clock::Instant::ZERO + origin.elapsed();
@@ -226,7 +232,8 @@ impl Released {
         self.lets_the_same_people_in();
         self.delivers_what_waited();
         self.goes_on_with_a_device();
-        // The current version must also be able to open the data that it has written itself.
+        // At this point, the current build has modified the data folder that the previous release
+        // created. Restart the server to check that the folder can still be opened.
         self.tern.stop();
         self.tern.start_again();
         self.lets_the_same_people_in();
@@ -236,7 +243,8 @@ impl Released {
         self.tern.json(&["cluster", "upgrade", "status"])["featureLevel"].take()
     }
 
-    /// Checks that an MQTT session ends although nothing else is written into the log.
+    /// Checks that an MQTT session expires on time, even if nothing else is written to the Raft
+    /// log.
     fn ends_a_session_in_time(&self) {
         let config = ClientConfig::new(Version::V5, "brief").persistent(1);
         let config = config.account("home", self.text("/mqttPasswords/home"));
@@ -276,8 +284,9 @@ fn the_feature_level_of_the_released_version_stays_until_the_finish() {
     released.check();
 }
 
-/// The released version opens its folder again after today's build has served devices and clients
-/// on it, and was killed.
+/// The test runs the current build on a data folder from the previous Tern release, generates
+/// traffic, and kills the server. After a downgrade, the previous release must still be able to
+/// open the data folder.
 #[test]
 #[ignore = "needs the released program: deploy/soak.sh builds it"]
 fn the_released_version_runs_again_until_the_finish() {

@@ -16,7 +16,8 @@ use server::field::{Field, FieldConfig, FieldDevice, FieldEvent};
 /// machine.
 const EXCHANGE: Duration = Duration::from_secs(12);
 
-/// A simulated gateway and devices, with a queue of their events.
+/// A simulated gateway and the devices around it. Events from the simulated gateway and devices are
+/// queued until the test reads them.
 #[derive(Debug)]
 pub struct Site {
     /// Accepts commands for the simulated devices, for example to send an uplink.
@@ -24,14 +25,14 @@ pub struct Site {
     events: Receiver<FieldEvent>,
 }
 
-/// Returns the configuration of a device that joins with SF7. In US915, the device uses the
-/// channels of sub-band 2.
+/// Returns the configuration of an OTAA device that sends its join-requests at SF7. In US915, the
+/// device uses the channels of sub-band 2.
 pub fn otaa(region: &'static Region, dev_eui: &str, app_key: &str) -> DeviceConfig {
     let dev_eui: DevEui = dev_eui.parse().expect("an EUI");
     let app_key: Key = app_key.parse().expect("a key");
     let join_eui = JoinEui::from_be_bytes([0; 8]);
     let mut seed = [7; 32];
-    // The seed depends on the current time, so that each test uses other nonces.
+    // The seed depends on the current time, so that each test uses different nonces.
     let clock = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     seed[..16].copy_from_slice(&clock.expect("after 1970").as_nanos().to_be_bytes());
     let mut config = DeviceConfig::otaa(region, dev_eui, join_eui, app_key, seed);
@@ -40,22 +41,23 @@ pub fn otaa(region: &'static Region, dev_eui: &str, app_key: &str) -> DeviceConf
     config
 }
 
-/// Returns the configuration of a gateway with Semtech's settings for a region.
+/// Returns the configuration of a gateway that uses Semtech's stock settings for the given region.
 pub fn gateway(region: &Region, concentrator: Concentrator, eui: &str) -> ForwarderConfig {
     let eui: GatewayEui = eui.parse().expect("an EUI");
     ForwarderConfig::new(eui, GlobalConf::stock(region, concentrator), [1; 32])
 }
 
 impl Site {
-    /// Starts one gateway, and devices from which it receives a strong signal. The gateway uses the
-    /// region of the first device. If there are no devices, the gateway uses EU868.
+    /// Starts one gateway and the given devices. Uplinks from all devices reach the gateway with a
+    /// strong signal. The gateway uses the region of the first device. If there are no devices, the
+    /// gateway uses EU868.
     pub fn start(server: SocketAddr, eui: &str, devices: Vec<DeviceConfig>) -> Self {
         let region = devices.first().map_or(&EU868, |device| device.region);
         Self::around(server, gateway(region, Concentrator::Sx1302, eui), devices)
     }
 
-    /// Starts a gateway with this configuration, and devices from which it receives a strong
-    /// signal.
+    /// Starts a gateway with the given configuration, and starts the given devices. Uplinks from
+    /// all devices reach the gateway with a strong signal.
     pub fn around(
         server: SocketAddr,
         mut forwarder: ForwarderConfig,
@@ -63,7 +65,7 @@ impl Site {
     ) -> Self {
         let near = Signal { rssi_dbm: -70, snr_ddb: 90 };
         let device = |config| FieldDevice { config, signals: vec![Some(near)] };
-        // The gateway sends PULL_DATA in short intervals, so that a restarted server can soon send
+        // The gateway sends PULL_DATA at short intervals, so that a restarted server can soon send
         // downlinks again.
         forwarder.keepalive = Duration::from_secs(1);
         let config = FieldConfig {
@@ -77,9 +79,10 @@ impl Site {
         Self { field: field.expect("sockets on loopback"), events }
     }
 
-    /// Waits for the next event that `pick` accepts, and skips the events before it.
+    /// Waits for the next event for which `pick` returns `Some`, and skips all earlier events.
     ///
-    /// * Errors: if `pick` accepts no event in time, the error contains the skipped events.
+    /// * Errors: if no matching event arrives before the timeout, the error contains the skipped
+    ///   events.
     pub(crate) fn next<T>(
         &self,
         within: Duration,
@@ -97,8 +100,8 @@ impl Site {
         }
     }
 
-    /// Waits for the next event that `pick` accepts. Panics if no accepted event arrives within the
-    /// time `within`.
+    /// Waits for the next event for which `pick` returns `Some`. Panics if no matching event
+    /// arrives before the timeout `within` expires.
     pub fn expect<T>(
         &self,
         what: &str,
@@ -109,7 +112,8 @@ impl Site {
         picked.unwrap_or_else(|seen| panic!("{what}: not within {within:?}; seen: {seen:#?}"))
     }
 
-    /// Lets a device join the network. Tries up to three times, because a join-accept can get lost.
+    /// Activates a device with an OTAA join. Tries up to three times, because a join-accept can get
+    /// lost.
     pub fn join(&self, dev_eui: DevEui) {
         for _ in 0..3 {
             self.field.join(dev_eui).expect("the field is there");
@@ -135,7 +139,7 @@ impl Site {
         })
     }
 
-    /// Waits until a device has finished an uplink with its receive windows.
+    /// Waits until a device has sent an uplink and has stopped listening for a response.
     ///
     /// * Returns whether the server has acknowledged the uplink.
     pub fn done(&self) -> bool {

@@ -1,5 +1,5 @@
-//! Tests that devices join through gateways with Semtech's own configurations. The tests cover
-//! EU868 and a sub-band of US915, with the concentrators SX1301 and SX1302.
+//! Checks that devices can join through a gateway that uses Semtech's stock configuration. The
+//! tests cover EU868 and a sub-band of US915, with the concentrators SX1301 and SX1302.
 
 use lorawan::{EU868, Region, US915};
 use radio::{AppUplink, Concentrator, DeviceEffect};
@@ -11,7 +11,7 @@ const GATEWAY: &str = "0016c001ff10a235";
 const DEVICE: &str = "70b3d57ed0001234";
 const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
-/// Lets a device join and send a confirmed uplink, which must be acknowledged.
+/// Checks that a device can activate (OTAA), and that the server acknowledges its confirmed uplink.
 ///
 /// * `sub_band`: the sub-band of a fixed channel plan, counted from 1.
 fn joins(region: &'static Region, concentrator: Concentrator, sub_band: Option<u8>) {

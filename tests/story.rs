@@ -1,5 +1,5 @@
-//! Tests the whole server without I/O. A test begins with the datagram of an uplink and continues
-//! to the event log and to the datagram of a downlink.
+//! Tests the whole server without I/O. Each test passes an uplink datagram to the server, and
+//! checks the resulting events and downlink datagrams.
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use mqtt::{Client, ClientConfig, ClientEvent, Qos};
 
-/// Longest time that a read waits for data. The client therefore checks its other time limits at
+/// Read timeout of the client's socket. The short timeout lets the client check its MQTT timers at
 /// least every 20 ms.
 const TICK: Duration = Duration::from_millis(20);
 
@@ -31,8 +31,8 @@ type Sink = Box<dyn FnMut(Delivery) + Send>;
 #[derive(Debug, Default)]
 struct Shared {
     subscribed: AtomicBool,
-    /// The record of all connections: the start time, the server, and whether the server had the
-    /// session.
+    /// One entry for each connection so far: when it was established, the broker's address, and
+    /// whether the broker resumed an existing session.
     visits: Mutex<Vec<(Instant, SocketAddr, bool)>>,
     stop: AtomicBool,
 }
@@ -57,8 +57,9 @@ impl Subscriber {
         subscriber
     }
 
-    /// Starts a client like [`Self::start`]. If the client's server is down, the client switches to
-    /// the next server. Each message is passed to `sink`, and not stored in [`Self::deliveries`].
+    /// Like [`Self::start`], but with a list of brokers. If the current broker is down, the client
+    /// switches to the next broker. Each message is passed to `sink`, and not stored in
+    /// [`Self::deliveries`].
     pub fn roaming(
         brokers: Vec<SocketAddr>,
         config: ClientConfig,
@@ -76,13 +77,13 @@ impl Subscriber {
         subscriber
     }
 
-    /// Returns the record of all connections: the start time, the server, and whether the server
-    /// had the session.
+    /// Returns one entry for each connection so far: when it was established, the broker's address,
+    /// and whether the broker resumed an existing session.
     pub fn visits(&self) -> Vec<(Instant, SocketAddr, bool)> {
         self.shared.visits.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns all received messages, including repetitions.
+    /// Returns all received messages, including duplicates.
     pub fn deliveries(&self) -> MutexGuard<'_, Vec<Delivery>> {
         self.deliveries.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -122,13 +123,13 @@ fn run(
         serve(shared, &mut stream, &mut client, filter, &now, &mut sink);
         client.handle_end();
         while client.poll_event().is_some() {}
-        // This pause limits how often the client connects to a server that refuses it. For example,
-        // a node without a quorum refuses clients.
+        // Sleep briefly, so that the client does not reconnect in a tight loop when a broker
+        // rejects its connections. For example, a node without a quorum rejects clients.
         std::thread::sleep(TICK);
     }
 }
 
-/// Serves one connection until it ends.
+/// Handles one connection until it closes.
 fn serve(
     shared: &Shared,
     stream: &mut TcpStream,

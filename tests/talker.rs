@@ -1,4 +1,5 @@
-//! An MQTT client without a thread of its own. A test tells it each step, and waits for the result.
+//! A blocking MQTT client that runs on the test's own thread. A test calls one method for each MQTT
+//! operation, and the method waits for the result.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -6,27 +7,29 @@ use std::time::{Duration, Instant};
 
 use mqtt::{Client, ClientClosed, ClientConfig, ClientEvent, Publish, Qos, ReasonCode};
 
-/// Time limit for each step.
+/// Timeout for each MQTT operation.
 const PATIENCE: Duration = Duration::from_secs(40);
-/// The client has no keep-alive, so its clock can stand still.
+/// The constant timestamp that is passed to the MQTT client as the current time. The MQTT client
+/// needs no real clock, because keep-alive is disabled.
 const NOW: clock::Instant = clock::Instant::ZERO;
 
-/// One connection. Dropping it closes the connection without a DISCONNECT.
+/// One MQTT client connection. Dropping this value closes the connection without sending a
+/// DISCONNECT.
 #[derive(Debug)]
 pub struct Talker {
     client: Client,
     stream: TcpStream,
     answer: Option<ReasonCode>,
-    /// Whether the server had the session.
+    /// Whether the broker resumed an existing session (the Session Present flag in the CONNACK).
     pub resumed: bool,
     /// The payloads of all received messages.
     pub heard: Vec<String>,
-    /// Why the connection has ended.
+    /// The reason why the connection was closed, or `None` while it is open.
     pub closed: Option<ClientClosed>,
 }
 
 impl Talker {
-    /// Sends a CONNECT without waiting for the answer.
+    /// Sends a CONNECT without waiting for the CONNACK.
     pub fn knock(broker: SocketAddr, mut config: ClientConfig) -> Self {
         config.connect.keep_alive_secs = 0;
         let stream = TcpStream::connect(broker).expect("a broker");
@@ -39,7 +42,7 @@ impl Talker {
         talker
     }
 
-    /// Connects, and tries again until the broker accepts the client.
+    /// Connects to the broker, and retries until the broker accepts the client.
     pub fn connect(broker: SocketAddr, config: &ClientConfig) -> Self {
         crate::eventually("the broker accepts the client", PATIENCE, || {
             let mut talker = Self::knock(broker, config.clone());
@@ -47,37 +50,40 @@ impl Talker {
         })
     }
 
-    /// Waits for the answer to the last request; `None` if the connection ends instead.
+    /// Waits for the response to the last request, and returns its reason code. Returns `None` if
+    /// the connection is closed first.
     pub fn answer(&mut self) -> Option<ReasonCode> {
         self.until(|talker| talker.answer.is_some());
         self.answer.take()
     }
 
-    /// Subscribes, and returns the answer.
+    /// Subscribes to a topic filter, and returns the broker's reason code.
     pub fn subscribe(&mut self, filter: &str, qos: Qos) -> Option<ReasonCode> {
         self.client.subscribe(NOW, &[(filter, qos)]).ok()?;
         self.answer()
     }
 
-    /// Unsubscribes, and returns the answer.
+    /// Unsubscribes from a topic filter, and returns the broker's reason code.
     pub fn unsubscribe(&mut self, filter: &str) -> Option<ReasonCode> {
         self.client.unsubscribe(NOW, &[filter]).ok()?;
         self.answer()
     }
 
-    /// Publishes a text, and returns the answer. QoS 0 has no answer.
+    /// Publishes a text message, and returns the broker's reason code. Returns `None` for QoS 0,
+    /// because the broker does not acknowledge such messages.
     pub fn publish(&mut self, topic: &str, text: &str, qos: Qos) -> Option<ReasonCode> {
         self.send(Publish::new(topic.parse().expect("a topic name"), text.to_owned()), qos)
     }
 
-    /// Publishes any message, and returns the answer. QoS 0 has no answer.
+    /// Sends the given PUBLISH packet, and returns the broker's reason code. Returns `None` for QoS
+    /// 0, because the broker does not acknowledge such messages.
     pub fn send(&mut self, publish: Publish, qos: Qos) -> Option<ReasonCode> {
         self.client.publish(NOW, publish, qos).ok()?;
         self.flush();
         if qos == Qos::AtMostOnce { None } else { self.answer() }
     }
 
-    /// Writes more than 32 MiB into the log, after which every node makes a snapshot.
+    /// Writes more than 32 MiB to the Raft log, which makes every node take a snapshot.
     pub fn cause_a_snapshot(&mut self) {
         for _ in 0..40 {
             let mut publish = Publish::new("large".parse().expect("a topic"), vec![0; 900_000]);
@@ -86,7 +92,8 @@ impl Talker {
         }
     }
 
-    /// Waits for `count` messages. Returns and forgets all messages so far.
+    /// Waits for `count` messages. Returns all messages that have been received so far, and clears
+    /// the list.
     pub fn take(&mut self, count: usize) -> Vec<String> {
         self.until(|talker| talker.heard.len() >= count);
         std::mem::take(&mut self.heard)
@@ -97,7 +104,7 @@ impl Talker {
         self.unsubscribe("nothing").is_some()
     }
 
-    /// Reads until `is_done`, or until the connection ends.
+    /// Reads from the connection until `is_done` returns true or the connection is closed.
     pub fn until(&mut self, is_done: impl Fn(&Self) -> bool) {
         let (since, mut buffer) = (Instant::now(), [0; 16 << 10]);
         self.flush();

@@ -1,4 +1,5 @@
-//! The `tern` command, built with the profile of the tests so that the crates are not built twice.
+//! The `tern` executable that the integration tests run. It is built with the same Cargo profile as
+//! the tests, so that its dependencies are compiled only once.
 
 fn main() -> std::process::ExitCode {
     server::main()

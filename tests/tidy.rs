@@ -1,7 +1,9 @@
-//! Checks rules of the source tree. The rules concern, for example, the headers and sizes of files,
-//! the headers of scenarios, the sources of invariants, and the links and names in the manual.
-//! Other tests check the dependencies between modules and crates, and that no release contains a
-//! planted bug.
+//! Checks that the files in the repository follow the project's conventions. For example, source
+//! files and scenarios must begin with a header comment, and source files must not be too long.
+//! Each safety invariant must say where its requirement comes from. The links and names in the
+//! manual must be valid. Further tests check the dependencies between modules and between crates.
+//! Other tests check that release builds contain none of the deliberate bugs that are used to test
+//! the simulator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,18 +12,19 @@ use std::process::Command;
 
 const LINES_MAX: usize = 600;
 const COLUMNS_MAX: usize = 100;
-/// The crates of floors 0 to 5 (see docs/architecture.md), which must not depend on a runtime or on
-/// sockets.
+/// The crates that must not depend on an async runtime or on sockets. The list covers every crate
+/// up to and including `host` in the crate hierarchy (see docs/architecture.md).
 const RUNTIME_FREE: [&str; 11] = [
     "clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "radio", "cluster", "node",
     "host",
 ];
-/// The crates of floors 0 to 4 (see docs/architecture.md), which must not depend on a source of
-/// randomness.
+/// The crates that must not depend on a source of randomness. The list contains the `node` crate
+/// and all the lower-level server crates (see docs/architecture.md).
 const DICE_FREE: [&str; 10] =
     ["clock", "sabotage", "lorawan", "mqtt", "gateway", "mac", "store", "radio", "cluster", "node"];
-/// Limit on the number of places at which a bug is planted. Only one of the bugs may be planted at
-/// more than one place.
+/// The maximum number of places in the code where one deliberate bug can be planted with
+/// `sabotage::planted`. A planted bug normally appears in exactly one place in the code. The test
+/// permits a single exception to this rule.
 const PLACES_MAX: usize = 2;
 
 fn root() -> PathBuf {
@@ -30,7 +33,8 @@ fn root() -> PathBuf {
 
 fn tracked(pattern: &str) -> Vec<PathBuf> {
     let output = Command::new("git")
-        // Git refuses a checkout that belongs to another user, such as a mounted one.
+        // Without this option, Git refuses to read a checkout that another user owns, such as a
+        // mounted checkout.
         .args(["-c", "safe.directory=*"])
         .args(["ls-files", "--cached", "--others", "--exclude-standard", pattern])
         .current_dir(root())
@@ -76,7 +80,8 @@ fn source_files_stay_small() {
 
 #[test]
 fn work_left_open_has_an_owner() {
-    // Each word is written in two parts, so that this check does not find it in its own source.
+    // This test searches for to-do markers. The marker strings are split in two here, because the
+    // test would otherwise find them in its own source code.
     let words = [["TO", "DO"].concat(), ["FIX", "ME"].concat(), ["XX", "X"].concat()];
     check("*.rs", |_, text| {
         for (number, line) in text.lines().enumerate() {
@@ -123,7 +128,7 @@ fn every_invariant_names_its_source() {
     });
 }
 
-/// Reads a file of the tree, by its path from the root.
+/// Reads a file, given its path relative to the repository root.
 fn text_of(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
@@ -148,7 +153,7 @@ fn every_folder_has_its_line_in_the_architecture() {
     assert!(missing.is_empty(), "docs/architecture.md has no line for {missing:?}");
 }
 
-/// Returns a line without the characters that mark a comment.
+/// Returns a line with its leading comment markers removed.
 fn uncommented(line: &str) -> &str {
     line.trim().trim_start_matches(['/', '!', '#', '*', '>']).trim()
 }
@@ -158,7 +163,7 @@ fn bare(word: &str) -> &str {
     word.trim_matches(|c: char| !c.is_alphanumeric())
 }
 
-/// Reports whether a word looks like the number of an entry in a working paper: `A8`, `G2`,
+/// Returns whether a word looks like an item label from a design document, such as `A8`, `G2` or
 /// `A.3.3`.
 fn is_label(word: &str) -> bool {
     let rest = bare(word).strip_prefix(|c: char| c.is_ascii_uppercase());
@@ -168,10 +173,11 @@ fn is_label(word: &str) -> bool {
     })
 }
 
-/// Returns whether `words[place]` begins a citation of a working paper. A working paper is a design
-/// document that is not part of the repository.
+/// Detects a reference to a design document outside the repository. Returns `true` if the reference
+/// begins at `words[place]`.
 ///
-/// * `words`: the words of a line and of the next line, because a citation might continue there.
+/// * `words`: the current line and the next line, split into words. The next line is included
+///   because the name of a document might be wrapped onto it.
 fn cites_a_paper(file: &str, words: &[&str], place: usize) -> bool {
     let word = |at: usize| words.get(at).copied().unwrap_or_default();
     let (this, next) = (word(place), word(place + 1));
@@ -183,13 +189,14 @@ fn cites_a_paper(file: &str, words: &[&str], place: usize) -> bool {
         "requirements" => {
             is_label(next) || matches!(next, "part" | "section") && bare(word(place + 2)).len() == 1
         }
-        // Examples of citations are `facts (g)` and `(facts c)`.
+        // Detect references to an external design document named "facts", whose items are labelled
+        // with letters. Such references look like `facts (g)` or `(facts c)`.
         "facts" => next.contains(')') && bare(next).len() == 1,
         _ => this.contains("lorawan-facts") || this.contains("dangers.md") && !is_own_page,
     }
 }
 
-/// Returns the numbers of the lines that cite a working paper, counted from 1.
+/// Returns the 1-based numbers of all lines that refer to a design document outside the repository.
 fn citations(file: &str, text: &str) -> Vec<usize> {
     let lines: Vec<Vec<&str>> =
         text.lines().map(|line| uncommented(line).split_whitespace().collect()).collect();
@@ -204,10 +211,11 @@ fn citations(file: &str, text: &str) -> Vec<usize> {
 
 #[test]
 fn no_file_cites_what_is_not_in_the_tree() {
-    // The fuzz corpus is left out, because its files contain no text.
+    // The fuzz corpus is skipped, because its files are not text.
     check(":(exclude)fuzz/corpus", |file, text| {
         let cited = citations(file, text);
-        // This file is not checked, because it must contain the forbidden words itself.
+        // Skip `tests/tidy.rs`, because its test data deliberately refers to documents outside the
+        // repository.
         if cited.is_empty() || file == "tests/tidy.rs" {
             return Ok(());
         }
@@ -246,7 +254,7 @@ fn citations_are_told_from_ordinary_words() {
     assert!(citations("docs/cluster.md", "[dangers](dangers.md)").is_empty());
 }
 
-/// Returns the lines of a Markdown text without code blocks and inline code.
+/// Removes code blocks and inline code from a Markdown text, and returns the remaining lines.
 fn prose(text: &str) -> Vec<String> {
     let mut is_code = false;
     let outside = text.lines().filter(|line| {
@@ -257,7 +265,7 @@ fn prose(text: &str) -> Vec<String> {
     outside.map(|line| line.split('`').step_by(2).collect()).collect()
 }
 
-/// Returns the anchors of the headings in a Markdown text, as GitHub names them.
+/// Returns the anchors that GitHub generates for the headings in a Markdown text.
 fn anchors(text: &str) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
     let mut is_code = false;
@@ -310,7 +318,7 @@ fn every_link_of_the_manual_leads_somewhere() {
     });
 }
 
-/// Returns the names of all tests in the tree.
+/// Returns the names of all test functions in the repository.
 fn tests() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     check("*.rs", |_, text| {
@@ -358,8 +366,8 @@ fn every_danger_is_shown_by_something_in_the_tree() {
     assert!(wrong.is_empty(), "docs/dangers.md\n{}\n", wrong.join("\n"));
 }
 
-/// Returns the modules of `src/host`, each with the other modules of `src/host` that it imports.
-/// Imports in test code are ignored.
+/// Returns a map from each module in `src/host` to the sibling modules that it imports. Imports in
+/// test code are ignored.
 fn imports_within_the_host() -> BTreeMap<String, BTreeSet<String>> {
     let first_name = |path: &str| {
         let end = path.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(path.len());
@@ -385,8 +393,9 @@ fn imports_within_the_host() -> BTreeMap<String, BTreeSet<String>> {
 fn the_modules_of_the_host_form_no_ring() {
     let mut imports = imports_within_the_host();
     assert!(imports["turns"].contains("node_loop"), "the check itself must be able to see imports");
-    // Repeatedly remove the modules without imports. The remaining modules form import circles, or
-    // import a module of such a circle.
+    // Look for import cycles by repeatedly removing the leaves (modules with no remaining imports)
+    // from the import graph. If there are no import cycles, the loop eventually removes every
+    // module. A module that cannot be removed is either part of an import cycle or depends on one.
     loop {
         let left: BTreeSet<String> = imports.keys().cloned().collect();
         imports.retain(|_, imported| !imported.is_disjoint(&left));
@@ -397,8 +406,8 @@ fn the_modules_of_the_host_form_no_ring() {
     assert!(imports.is_empty(), "modules in a ring, and modules that import them: {imports:#?}");
 }
 
-/// Reports whether the crate `of` depends on any version of `package`, directly or through other
-/// crates.
+/// Returns whether a crate depends, directly or transitively, on any version of `package`. `of` is
+/// the name of the crate to check.
 fn reaches(of: &str, package: &str) -> bool {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--locked", "--offline", "-p", of, "-e", "normal"])
@@ -430,7 +439,8 @@ fn the_floors_below_the_host_reach_no_dice() {
     assert!(reaches("tern", "tokio"), "the check itself must be able to see a dependency");
 }
 
-/// Returns the variant and the name of each planted bug, read from the table in `src/sabotage`.
+/// Returns the enum variant and the name of each planted bug, read from the table in
+/// `src/sabotage`.
 fn bugs() -> BTreeMap<String, String> {
     let table = fs::read_to_string(root().join("src/sabotage/lib.rs")).expect("the table");
     let row = |line: &str| {
@@ -443,7 +453,8 @@ fn bugs() -> BTreeMap<String, String> {
     bugs
 }
 
-/// Reports whether a build of the packages in `arguments` contains the planted bugs.
+/// Returns whether Cargo would enable the `sabotage` feature when building with the given
+/// `arguments`. That feature compiles in deliberate bugs for testing the simulator.
 fn builds_bugs(arguments: &[&str]) -> bool {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--locked", "--offline", "-e", "features"])
@@ -477,8 +488,8 @@ fn the_binary_knows_no_bug_by_name() {
     let binary = fs::read(env!("CARGO_BIN_EXE_tern-under-test")).expect("the tests' binary");
     let holds = |text: &str| binary.windows(text.len()).any(|bytes| bytes == text.as_bytes());
     assert!(holds("fcnt-down:"), "the check itself must be able to find a text");
-    // The names of all bugs are in one table, so the binary contains all of them or none. It is
-    // therefore enough to search the binary for three names of bugs.
+    // The binary contains either every bug name or none, because the names are stored in one table.
+    // Checking three names is therefore enough.
     for name in bugs().values().filter(|name| name.len() > 12).take(3) {
         assert!(!holds(name), "{name}");
     }

@@ -1,5 +1,5 @@
-//! Tests HTTPS, the command line over HTTPS, and the renewal of certificates. The certificates come
-//! from openssl; the other clients are curl, openssl and mosquitto_sub.
+//! Tests HTTPS, the command-line client over HTTPS, and certificate renewal. The tests create
+//! certificates with openssl, and also use curl, openssl and mosquitto_sub as clients.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -17,12 +17,14 @@ use tests::{Tern, eventually};
 const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
 const PATIENCE: Duration = Duration::from_secs(30);
 const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
-/// Of the commands of OpenSSL 3.0, only `openssl ca` can set the dates of a certificate.
+/// Configuration for `openssl ca`, the only OpenSSL 3.0 command that can set a certificate's
+/// validity dates.
 const CA_CONFIG: &str = "[ca]\ndefault_ca = own\n[own]\ndatabase = index\nnew_certs_dir = .\n\
     rand_serial = yes\ndefault_md = sha256\nunique_subject = no\ncopy_extensions = copy\n\
     policy = names\n[names]\ncommonName = supplied\n";
 
-/// A folder with certificates, in which commands run. It begins with the authority `ca`.
+/// A temporary folder that holds certificates and is the working directory for the test's commands.
+/// The constructor creates a self-signed certificate authority named `ca` in the folder.
 pub(crate) struct Files(tempfile::TempDir);
 
 impl Files {
@@ -38,7 +40,8 @@ impl Files {
         self.0.path().join(name).to_str().unwrap().to_owned()
     }
 
-    /// Makes `NAME.pem` and `NAME.key`, as an authority and for 127.0.0.1.
+    /// Creates a self-signed certificate `NAME.pem` and its key `NAME.key`. The certificate can
+    /// serve both as a CA and as a server certificate for 127.0.0.1.
     fn self_signed(&self, name: &str) {
         self.ok(&format!(
             "openssl req -x509 {NEW_KEY} -days 400 -subj /CN={name} -keyout {name}.key -out \
@@ -46,7 +49,8 @@ impl Files {
         ));
     }
 
-    /// Makes `NAME.pem` and `NAME.key` for 127.0.0.1, valid between two days counted from today.
+    /// Issues a certificate `NAME.pem` for 127.0.0.1, with its key `NAME.key`. `days` gives the
+    /// beginning and the end of the validity period as offsets in days from now.
     pub(crate) fn issue(&self, name: &str, authority: &str, days: [i64; 2]) {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
         let [begin, end] = days.map(|days| {
@@ -64,7 +68,8 @@ impl Files {
         ));
     }
 
-    /// Makes a command from words. Words like `NAME=value` at the beginning set variables.
+    /// Builds a command from a line of space-separated words. As in a shell, the line can begin
+    /// with `NAME=value` to set an environment variable.
     fn command(&self, line: &str) -> Command {
         let mut command = plain("env".as_ref());
         command.args(line.split(' ').map(|word| if word == "tern" { BINARY } else { word }));
@@ -73,7 +78,8 @@ impl Files {
         command
     }
 
-    /// Runs a command that must succeed or fail, and returns all that it has printed.
+    /// Runs a command. Asserts that the command exits successfully if `succeeds` is `true`, and
+    /// that it fails otherwise. Returns the command's standard output and standard error.
     fn ends(mut command: Command, succeeds: bool) -> String {
         let output = command.output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -90,7 +96,8 @@ impl Files {
         assert!(words.iter().all(|word| text.contains(word)), "{line}\n{text}");
     }
 
-    /// Starts a node with listeners for HTTPS and MQTT. Returns it with the addresses of both.
+    /// Starts a node that listens for HTTPS and for MQTT over TLS. Returns the node, together with
+    /// the addresses of its HTTPS and MQTT listeners.
     fn serve(&self, stem: &str, client_ca: &str) -> (Tern, [String; 2]) {
         let mut tern = Tern::prepare(BINARY.as_ref(), "EU868", &[]);
         tern.set("listen.https", "127.0.0.1:0");
@@ -103,7 +110,7 @@ impl Files {
         (tern, addresses)
     }
 
-    /// Returns the common name in the certificate that a listener shows now.
+    /// Returns the common name in the certificate that a listener currently presents.
     fn shown_at(&self, address: &str) -> String {
         let text = self.ok(&format!("openssl s_client -connect {address} -CAfile ca.pem"));
         let subject = text.lines().find(|line| line.starts_with("subject=")).unwrap();
@@ -111,12 +118,12 @@ impl Files {
     }
 }
 
-/// Waits until the log contains `text` at least `count` times.
+/// Waits until the node's log output contains `text` at least `count` times.
 fn logs(tern: &Tern, text: &str, count: usize) {
     eventually(text, PATIENCE, || (tern.log().matches(text).count() >= count).then_some(()));
 }
 
-/// Returns the address of a listener, which the node prints when it is ready.
+/// Returns a listener's address, taken from the output that the node prints when it is ready.
 fn address_of(tern: &Tern, listener: &str) -> String {
     logs(tern, "  user      admin", 1);
     let log = tern.log();
@@ -124,7 +131,7 @@ fn address_of(tern: &Tern, listener: &str) -> String {
     line.rsplit(' ').next().unwrap().to_owned()
 }
 
-/// A client that keeps running.
+/// A long-running client process whose output the test reads line by line.
 struct Follower(Child, Receiver<String>);
 
 impl Follower {
@@ -150,7 +157,8 @@ impl Drop for Follower {
     }
 }
 
-/// Opens a WebSocket over TLS, sends a ping with the text `echo`, and prints what comes.
+/// Python script that opens a WebSocket over TLS, sends a ping with the payload `echo`, and prints
+/// everything it receives.
 const WEBSOCKET: &str = r#"
 import socket, ssl, sys
 host, port = sys.argv[1].split(':')
@@ -176,7 +184,8 @@ fn https_carries_requests_streams_and_websockets() {
     for version in ["--tlsv1.3", "--tls-max 1.2"] {
         assert!(files.ok(&format!("{curl}/api/v1/node {version}")).contains("EU868"));
     }
-    // The operator's rights belong to the local socket alone.
+    // An HTTPS request needs a token, because only the local Unix socket grants operator privileges
+    // without one.
     files.fails(&format!("curl -sSf --cacert ca.pem https://{https}/api/v1/node"), &["401"]);
 
     std::fs::write(files.path("socket.py"), WEBSOCKET).unwrap();
@@ -189,7 +198,8 @@ fn https_carries_requests_streams_and_websockets() {
     let watch = format!("TERN_TOKEN={token} tern watch --url https://{https} --ca ca.pem");
     let watch = Follower::start(files.command(&watch));
 
-    // The live view shows the refusal of plain HTTP in both streams.
+    // The node rejects a plain HTTP request to its HTTPS port. Both `tern watch` and the
+    // `/api/v1/watch/stream` endpoint must report the rejection.
     let refusal = files.ok(&format!("curl -sSi http://{https}/health"));
     assert!(refusal.contains("400") && refusal.contains("write https://"), "{refusal}");
     for follower in [stream, watch] {
@@ -305,7 +315,8 @@ fn a_proxy_gets_its_name_and_no_token_of_a_login_over_https() {
     assert!(head.contains(&format!("host: {address}")) && !head.contains("secret"), "{head}");
 }
 
-/// Lets the link `live` point to another folder in one step, as Kubernetes does.
+/// Atomically points the symlink `live` at a new folder, as Kubernetes does when it updates a
+/// mounted secret.
 fn swap(files: &Files, name: &str) {
     std::fs::create_dir(files.path(name)).unwrap();
     for end in ["pem", "key"] {
@@ -353,7 +364,9 @@ fn renewed_files_are_taken_without_a_restart_and_broken_ones_are_not() {
     pump.prints("SUBACK");
     files.fails(&format!("mosquitto_pub -q 1 -m early {}", client("valve")), &[]);
 
-    // First the file is half written, then it does not fit the key, then the pair is whole.
+    // The test first installs a half-written certificate, and then a complete certificate that does
+    // not match the old private key. The node must keep its old certificate until the new
+    // certificate's private key is installed too.
     let second = std::fs::read(files.path("second.pem")).unwrap();
     for (count, length) in [(1, second.len() / 2), (2, second.len())] {
         std::fs::write(files.path("part"), &second[..length]).unwrap();
@@ -365,7 +378,9 @@ fn renewed_files_are_taken_without_a_restart_and_broken_ones_are_not() {
     logs(&tern, TAKEN, 2);
     assert_eq!([files.shown_at(&https), files.shown_at(&mqtt)], ["second", "second"]);
 
-    // The broker would refuse `pump` now, so only its old connection can bring the message.
+    // After the client CA is replaced, the broker rejects new connections from the MQTT client
+    // `pump`. Replacing the client CA must not close existing connections. To check this, publish a
+    // message to the subscriber that connected earlier.
     files.ok("mv other.pem clients.pem");
     logs(&tern, TAKEN, 3);
     files.fails(&format!("mosquitto_pub -q 1 -m late {}", client("pump")), &[]);

@@ -1,9 +1,10 @@
-//! Simulates the traffic of one gateway for a server process under load. ABP devices send far more
-//! often than real devices, and some of their uplinks are confirmed. Devices with over-the-air
-//! activation join again and again. The test keeps a record of all uplinks and downlinks.
+//! Simulates one gateway and its devices to put a server process under load. The simulated ABP
+//! devices send far more often than real devices would, and some of their uplinks are confirmed.
+//! The simulated OTAA devices send join-requests repeatedly. The test keeps a record of all uplinks
+//! and downlinks.
 //!
-//! The gateway answers every downlink with TX_ACK at once. The `tmst` of a downlink shows which
-//! uplink it answers, because each uplink has a different one.
+//! The gateway immediately responds to every downlink with a TX_ACK. Each uplink has a unique
+//! `tmst`, so the `tmst` of a downlink shows which uplink the downlink answers.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};
@@ -26,27 +27,29 @@ use crate::Tern;
 
 /// The EUI of the simulated gateway.
 pub const GATEWAY: &str = "0016c001ff10a235";
-/// Time between two PULL_DATA datagrams. The interval is short, because a restarted server can send
-/// downlinks only after a PULL_DATA.
+/// Time between two PULL_DATA datagrams. The gateway sends PULL_DATA often, because a restarted
+/// server does not know where to send downlinks until the next PULL_DATA arrives.
 const PULL_EVERY: Duration = Duration::from_millis(100);
 
 /// The number of simulated devices, and how often they send.
 #[derive(Clone, Copy, Debug)]
 pub struct TrafficConfig {
-    /// Number of ABP devices, which send in turn.
+    /// Number of ABP devices. The devices take turns sending.
     pub devices: u32,
-    /// Number of devices that join over the air. Joining devices are numbered after the ABP
-    /// devices.
+    /// Number of OTAA devices. The OTAA devices' indexes follow those of the ABP devices.
     pub joiners: u32,
-    /// Time between two uplinks of any devices.
+    /// Interval between consecutive data uplinks, counted across all devices.
     pub every: Duration,
-    /// With the value n, every n-th uplink is confirmed. `devices` and n must have no common
-    /// divisor, so that every device sends confirmed uplinks.
+    /// One in every `confirmed_each` uplinks is a confirmed uplink. This number must be coprime
+    /// with the number of devices, or some devices would never send a confirmed uplink. For
+    /// example, if 10 devices take turns and every fifth uplink is confirmed, the confirmed uplinks
+    /// always come from the same two devices.
     pub confirmed_each: u32,
-    /// With the value n, a join-request is sent after every n uplinks.
+    /// Number of data uplinks per join-request. For example, 100 means that the simulation sends
+    /// one join-request for every 100 data uplinks.
     pub join_each: u32,
-    /// Data rate of RX2. With the data rate 0 (SF12), an answer occupies the gateway's radio for
-    /// more than a second.
+    /// Data rate of RX2. At data rate 0 (SF12), a downlink occupies the gateway's radio for more
+    /// than a second.
     pub rx2_dr: u8,
 }
 
@@ -55,16 +58,16 @@ pub struct TrafficConfig {
 pub enum Sent {
     /// A data frame.
     Data {
-        /// The number of the device.
+        /// The index of the simulated device.
         device: u32,
         /// The frame counter of the uplink.
         fcnt: u32,
-        /// Whether the uplink is confirmed, so that it needs an answer.
+        /// Whether this is a confirmed uplink, which needs an acknowledgement.
         confirmed: bool,
     },
     /// A join-request.
     Join {
-        /// The number of the device.
+        /// The index of the simulated device.
         device: u32,
         /// The DevNonce of the join-request.
         dev_nonce: u16,
@@ -74,7 +77,7 @@ pub enum Sent {
 /// A downlink that the gateway has received from the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Down {
-    /// The time of the transmission, as a value of the gateway's counter.
+    /// The scheduled transmission time, as a value of the gateway's microsecond counter.
     pub tmst: u32,
     /// The PHYPayload of the downlink.
     pub bytes: Vec<u8>,
@@ -83,16 +86,16 @@ pub struct Down {
 /// A record of all uplinks and downlinks.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    /// All uplinks. The map's key is the value of the gateway's counter when the gateway received
-    /// the uplink.
+    /// All uplinks. The map's key is the uplink's `tmst`: the value of the gateway's microsecond
+    /// counter at reception.
     pub sent: BTreeMap<u32, Sent>,
     /// Downlinks, in the order in which they arrived.
     pub downs: Vec<Down>,
 }
 
 impl Ledger {
-    /// Finds the uplink that a downlink answers. The downlink must fit a receive window of the
-    /// uplink. The function ignores uplinks for which `fits` returns false.
+    /// Finds the uplink that a downlink answers. The downlink's `tmst` must match one of the
+    /// uplink's receive windows. The function ignores uplinks for which `fits` returns false.
     pub fn answered(&self, down: &Down, fits: impl Fn(&Sent) -> bool) -> Option<Sent> {
         [1, 2, 5, 6].into_iter().find_map(|delay_s: u32| {
             let sent = self.sent.get(&down.tmst.wrapping_sub(delay_s * 1_000_000))?;
@@ -111,19 +114,20 @@ pub fn join_nonce(device: u32, accept: &[u8]) -> Option<u32> {
     Some(fields.join_nonce.0)
 }
 
-/// Returns the key of a device, which is the AppKey, or both session keys of an ABP device.
+/// Returns a simulated device's key. An OTAA device uses the key as its AppKey, and an ABP device
+/// uses it as both NwkSKey and AppSKey.
 pub fn key(device: u32) -> Key {
     let mut bytes = [0x5A; 16];
     bytes[..4].copy_from_slice(&device.to_be_bytes());
     Key::from_bytes(bytes)
 }
 
-/// Returns the DevEUI of the device with this number.
+/// Returns the DevEUI of the device with the given index.
 pub fn dev_eui(device: u32) -> DevEui {
     DevEui::from_be_bytes((0x70B3_D57E_D000_0000 + u64::from(device)).to_be_bytes())
 }
 
-/// Returns the DevAddr of the device with this number.
+/// Returns the DevAddr of the device with the given index.
 pub fn dev_addr(device: u32) -> DevAddr {
     DevAddr::from_u32(0x0042_0000 + device)
 }
@@ -135,13 +139,14 @@ fn hex(bytes: &[u8]) -> String {
 /// An MQTT account that can read the events of the simulated devices.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// Password of the account, whose user name is `auditor`.
+    /// The password of the MQTT account. The user name is `auditor`.
     pub password: String,
     /// The topic filter that matches everything the account can read.
     pub topic: String,
 }
 
-/// Registers gateways and devices, and an MQTT account for their events.
+/// Registers the gateways and devices, and creates an MQTT account that can read the devices'
+/// events.
 pub fn provision(tern: &Tern, gateways: &[String], config: TrafficConfig) -> Account {
     tern.ok(&["application", "add", "load"]);
     if config.rx2_dr == 0 {
@@ -199,7 +204,8 @@ struct Shared {
     stop: AtomicBool,
 }
 
-/// Running simulated devices and their gateway, which stop when this value is dropped.
+/// A handle to the running simulated devices and their gateway. Dropping the handle stops the
+/// devices and the gateway.
 #[derive(Debug)]
 pub struct Traffic {
     shared: Arc<Shared>,
@@ -226,12 +232,12 @@ impl Traffic {
         Self { shared, threads }
     }
 
-    /// Returns the record of all uplinks and downlinks until now.
+    /// Returns the record of all uplinks and downlinks so far.
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.shared.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends the same join-request of a device again, byte for byte.
+    /// Replays an earlier join-request of a device, byte for byte.
     pub fn replay(&self, server: SocketAddr, device: u32, dev_nonce: u16, tmst: u32) {
         let socket = UdpSocket::bind(("127.0.0.1", 0)).expect("a socket");
         let id: GatewayEui = GATEWAY.parse().expect("an EUI");
@@ -271,8 +277,8 @@ pub fn push(gateway: GatewayEui, token: u16, tmst: u32, phy_payload: Vec<u8>) ->
         rssi_dbm: Some(-60),
         snr_ddb: Some(90),
         channel: 0,
-        // Gateways with Semtech's configuration receive this channel on RF chain 1, and send on RF
-        // chain 0.
+        // A gateway with Semtech's stock configuration receives 868.1 MHz on RF chain 1, but
+        // transmits on RF chain 0.
         rf_chain: 1,
         antenna: 0,
         tmst: Some(tmst),
@@ -291,7 +297,7 @@ fn join_request(device: u32, dev_nonce: u16) -> Vec<u8> {
     request.encode(&Aes::new(&key(device)))
 }
 
-/// Returns the uplink of a device with this frame counter.
+/// Builds a device's data uplink with the given frame counter.
 pub fn data(device: u32, fcnt: u32, confirmed: bool) -> Vec<u8> {
     let message = DataMessage {
         direction: Direction::Up,
@@ -328,8 +334,8 @@ fn send(
             let _ = down.send(&encode_pull_data(head));
             pull_at += PULL_EVERY;
         }
-        // Normal traffic uses the lower half of the gateway counter's range, and replayed
-        // join-requests use the upper half.
+        // Keep `tmst` below 2^31. Replayed join-requests use `tmst` values from 2^31 upward, and no
+        // two uplinks are allowed to share a `tmst`.
         let tmst = u32::try_from(begun.elapsed().as_micros() % (1 << 31)).expect("31 bits");
         let device = number % config.devices;
         let fcnt = number / config.devices;

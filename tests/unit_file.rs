@@ -6,8 +6,8 @@
 use std::path::Path;
 use std::process::Command;
 
-/// Settings that belong to the sections `[Unit]` and `[Install]`. The remaining settings belong to
-/// `[Service]`.
+/// The systemd settings that belong in the sections `[Unit]` and `[Install]`. The test expects any
+/// setting that is not listed here to be in the `[Service]` section of the unit file.
 const UNIT: [&str; 12] = [
     "Description",
     "Documentation",
@@ -24,7 +24,7 @@ const UNIT: [&str; 12] = [
 ];
 const INSTALL: [&str; 4] = ["WantedBy", "RequiredBy", "Alias", "Also"];
 
-/// The unit for a copied binary, and the unit of the Debian package.
+/// The two systemd unit files: one for a manually installed binary, and one for the Debian package.
 const UNITS: [&str; 2] = ["tern.service", "debian/tern.service"];
 
 fn unit(name: &str) -> String {

@@ -1,8 +1,8 @@
 //! Provides a wall clock that a test can set. Only the processes that use this clock see the
-//! changed time. The monotonic clock of these processes does not change.
+//! changed time. The test clock does not affect the monotonic clock of any process.
 //!
-//! The processes load a small library that replaces the function `clock_gettime`. Building this
-//! library requires the command `cc`, like linking a Rust program.
+//! A process that uses the test clock preloads a small library that overrides `clock_gettime`.
+//! Building the library requires the `cc` command, which Rust also needs for linking.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -27,15 +27,15 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 }
 "#;
 
-/// A wall clock that differs from the system's clock.
+/// A fake wall clock that runs ahead of or behind the system clock by a chosen amount.
 #[derive(Debug)]
 pub struct WallClock(tempfile::TempDir);
 
 impl WallClock {
     /// Creates a clock.
     ///
-    /// * `seconds`: time by which the clock is ahead of the system's clock; negative if the clock
-    ///   is behind.
+    /// * `seconds`: how far this clock is ahead of the system clock. The value is negative if this
+    ///   clock is behind.
     pub fn ahead_by(seconds: i64) -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let source = folder.path().join("clock.c");
@@ -50,12 +50,13 @@ impl WallClock {
         clock
     }
 
-    /// Sets the clock, even while processes use it.
+    /// Sets the clock. The change also affects processes that are already using the clock.
     ///
-    /// * `seconds`: time by which the clock is ahead of the system's clock; negative if the clock
-    ///   is behind.
+    /// * `seconds`: how far this clock is ahead of the system clock. The value is negative if this
+    ///   clock is behind.
     pub fn set_ahead_by(&self, seconds: i64) {
-        // Rename the new file, because a process may read the old file at any time.
+        // Write a new file and rename it over the old file, so that a process never reads a
+        // half-written value.
         let new = self.0.path().join("new");
         std::fs::write(&new, seconds.to_string()).expect("a temporary file");
         std::fs::rename(new, self.file()).expect("one folder");

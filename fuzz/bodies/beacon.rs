@@ -1,8 +1,11 @@
-//! Reads bytes as a multicast datagram, and as the address inside an authentic one.
+//! Fuzzes the parser for beacons, the multicast datagrams in which nodes announce their addresses.
+//! Each input is first parsed as a raw datagram. The fuzzer then builds a valid beacon and puts the
+//! fuzz input in its address field. The fuzzer needs the correct key for this step, because the
+//! parser authenticates a datagram before reading the address in it.
 
 use cluster::discovery::beacon::BeaconKey;
 
-/// Runs one input of the fuzzer.
+/// Runs the fuzz target on one input.
 pub fn run(data: &[u8]) {
     let key = BeaconKey::new(&[1; 32]);
     assert_eq!(key.open(data), None, "no beacon is made without the key");

@@ -1,14 +1,16 @@
-//! Reads bytes as a file of devices to import. The parser must never panic, and its error message
-//! must be one short line. A device must stay unchanged when it is written as JSON and read again.
+//! Fuzzes the parser for the CSV and JSON files from which LoRaWAN devices are imported. The parser
+//! must never panic, and its error message must be one short line. Every parsed device must survive
+//! a JSON round trip unchanged.
 
 use std::collections::BTreeSet;
 
 use server::device_file::{FileError, Reading};
 
-/// Longest error message in bytes, so that it fits into a terminal.
+/// The maximum length of an error message in bytes. A message should be short enough to read in a
+/// terminal.
 const MESSAGE_LEN_MAX: usize = 1_000;
 
-/// Runs one input of the fuzzer.
+/// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
     let reading = match Reading::of(bytes, false) {
         Ok(reading) => reading,
@@ -44,7 +46,8 @@ fn refused(error: &FileError) {
     assert!(!message.contains(char::is_control), "more than one line: {message:?}");
 }
 
-/// Device files for the test: some in the formats of other programs, and some with hostile content.
+/// Hand-written sample files for the device importer. Some of the sample files use the formats of
+/// other programs, and some contain malicious data.
 #[rustfmt::skip]
 const FILES: &[(&str, &[u8])] = &[
     ("plain", b"dev_eui,join_eui,app_key,name\n70b3d57ed0001234,0000000000000000,\
@@ -78,7 +81,8 @@ const FILES: &[(&str, &[u8])] = &[
     ("nothing", b""),
 ];
 
-/// Returns the corpus files that the table defines, each with its name and its bytes.
+/// Returns each entry of `FILES` as a file for the fuzzer's corpus: a file name and the file's
+/// bytes.
 pub fn files() -> impl Iterator<Item = (String, Vec<u8>)> {
     FILES.iter().map(|(name, bytes)| (format!("hand_{name}"), bytes.to_vec()))
 }

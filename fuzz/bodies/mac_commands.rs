@@ -1,12 +1,12 @@
-//! Reads arbitrary bytes as MAC commands of both directions. The parser must not run in an endless
-//! loop. The length of a command must equal the number of bytes from which it was read. Commands
-//! must stay unchanged when they are written and read again.
+//! Fuzzes the parsers for uplink and downlink MAC commands. The parsers must never loop forever.
+//! Each parsed MAC command must report an encoded length equal to the number of bytes that the
+//! parser consumed. Parsed MAC commands must survive an encode/decode round trip unchanged.
 
 use std::fmt::Debug;
 
 use lorawan::{DownlinkMacCommand, MacCommand, UplinkMacCommand};
 
-/// Reads the bytes once as commands from a device, and once as commands to a device.
+/// Parses the input first as uplink MAC commands and then as downlink MAC commands.
 pub fn run(bytes: &[u8]) {
     walk::<UplinkMacCommand>(bytes);
     walk::<DownlinkMacCommand>(bytes);

@@ -1,8 +1,9 @@
-//! Reads bytes as an MQTT stream from a client or from a server.
+//! Fuzzes MQTT parsing by treating the input as a byte stream from a client or a server.
 //!
-//! The first byte of an input chooses the code that reads the stream. The second byte is the size
-//! of the pieces in which the stream arrives. The stream begins at the third byte. A packet must
-//! stay unchanged when it is written and read again.
+//! The first input byte selects the component under test: a packet decoder, a server-side
+//! connection, or a client. The second input byte sets the chunk size, which is how many bytes of
+//! the MQTT stream are delivered at a time. The MQTT stream itself starts at the third input byte.
+//! Every decoded packet must survive an encode/decode round trip unchanged.
 
 use bytes::BytesMut;
 use clock::Instant;
@@ -13,7 +14,7 @@ use mqtt::{
 
 const MAX_PACKET_BYTES: u32 = 1 << 20;
 
-/// Runs one input of the fuzzer.
+/// Runs the fuzz target on one input.
 pub fn run(data: &[u8]) {
     let [who, cut, stream @ ..] = data else { return };
     let piece = usize::from(*cut).max(1);
@@ -38,7 +39,7 @@ fn decode(mut decoder: Decoder, stream: &[u8], piece: usize) {
 }
 
 fn read_back(version: Version, packet: &Packet) {
-    // The function encodes a CONNECT in the protocol version that the CONNECT itself contains.
+    // A CONNECT packet specifies its own protocol version, so encode it with that version.
     let version = if let Packet::Connect(connect) = packet { connect.version } else { version };
     let mut bytes = BytesMut::new();
     let written = encode(version, packet, &mut bytes).expect("what was read can be written");
@@ -53,8 +54,8 @@ fn read_back(version: Version, packet: &Packet) {
     assert_eq!(decoder.buffered(), 0);
 }
 
-/// Passes the stream to the broker's side of an MQTT connection. The broker accepts every client,
-/// and acknowledges no message.
+/// Feeds the byte stream to the broker's side of an MQTT connection. The mock broker accepts every
+/// client and never acknowledges a message.
 fn serve(stream: &[u8], piece: usize) {
     let now = Instant::from_secs(1);
     let mut connection = Connection::new(now, ConnectionConfig::default());
@@ -64,7 +65,8 @@ fn serve(stream: &[u8], piece: usize) {
         while let Some(event) = connection.poll_event() {
             assert_eq!(closed, 0, "nothing comes after the end");
             if matches!(event, Event::Connect(_)) {
-                // This call fails only if the client's packet limit is too small for a CONNACK.
+                // `accept` fails only if the client's Maximum Packet Size is too small for a
+                // CONNACK.
                 let _ = connection.accept(now, Accept::default());
             }
             closed += usize::from(matches!(event, Event::Closed(_)));

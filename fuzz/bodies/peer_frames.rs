@@ -1,11 +1,11 @@
-//! Reads bytes as messages from one node to another. Some messages arrive before the peer has
-//! proved that it knows the cookie. After a successful handshake, all messages arrive in the
-//! encrypted channel. A faulty node or an attacker with a stolen cookie can send anything over the
-//! encrypted channel.
+//! Fuzzes the decoding of messages that one cluster node receives from another. Some messages
+//! arrive before the peer has proved that it knows the cluster's shared secret (the cookie). After
+//! a successful handshake, all messages arrive over the encrypted channel. A faulty node, or an
+//! attacker who has stolen the shared secret, can send arbitrary data over the encrypted channel.
 //!
-//! The first byte of an input chooses the kind of message that is read from the remaining bytes. A
-//! value must stay unchanged when it is written and read again. A peer that does not know the
-//! cookie must get no answer.
+//! The first input byte selects the message type, and the remaining bytes are decoded as that type.
+//! Every decoded message must survive an encode/decode round trip unchanged. A peer that does not
+//! know the cluster's shared secret must receive no response.
 
 use cluster::founding::{Hello, Message};
 use host::peer::probe::{self, Part};
@@ -14,14 +14,17 @@ use openraft_rt_tokio::TokioRuntime;
 
 const PARTS: [Part; 6] =
     [Part::Frame, Part::Hello, Part::Greeting, Part::Ask, Part::Answer, Part::Tell];
-/// The kinds of input are numbered. The numbers 0 to 5 mean messages in the encrypted channel, and
-/// the numbers 6 to 8 mean messages outside of it.
+/// The first byte of a fuzz input selects the message type, and these constants name some of its
+/// values. The values 0 to 5 select the message types that are sent over the encrypted channel. If
+/// the first byte is 6 or 7, the remaining input is parsed as a message that nodes exchange to
+/// create a cluster. A fuzz input that starts with the byte 8 (`DOOR`) is treated as a peer's
+/// handshake data.
 const FOUNDING: u8 = 6;
 const FOUNDING_HELLO: u8 = 7;
 const DOOR: u8 = 8;
 const KINDS: u8 = 9;
 
-/// Runs one input of the fuzzer.
+/// Runs the fuzz target on one input.
 pub fn run(data: &[u8]) {
     let [kind, rest @ ..] = data else { return };
     match kind % KINDS {
@@ -49,7 +52,8 @@ pub fn run(data: &[u8]) {
     }
 }
 
-/// Returns a corpus file with one byte for the kind of input, followed by the bytes to read.
+/// Builds the contents of a corpus file: one byte that selects the message type, followed by the
+/// bytes to decode.
 fn file(kind: u8, rest: &[u8]) -> Vec<u8> {
     [&[kind], rest].concat()
 }
@@ -58,13 +62,13 @@ fn cbor<T: Encode<()> + for<'b> Decode<'b, ()>>(value: &T) -> Vec<u8> {
     minicbor::to_vec(value).expect("writing to a vector cannot fail")
 }
 
-/// Returns the beginning of a CBOR value that claims to have `length` items or bytes. `head`: 0x9A
-/// for a list, 0x5A for bytes, 0x7A for a text, 0xBA for a map.
+/// Returns a CBOR header that declares a length of `length` items or bytes. `head`: 0x9A for an
+/// array, 0x5A for a byte string, 0x7A for a text string, or 0xBA for a map.
 fn claim(head: u8, length: u32) -> Vec<u8> {
     [&[head], &length.to_be_bytes()[..]].concat()
 }
 
-/// Returns the encoded `Hello` of a node without a cluster.
+/// Returns the encoded `Hello` message of a node that does not belong to a cluster.
 fn hello() -> Vec<u8> {
     let strange = ("n2@h", "h:6369");
     let mut bytes = vec![0x8B, 0x82, 1, 1, 0xF6, 0xF6, 3];
@@ -74,9 +78,9 @@ fn hello() -> Vec<u8> {
     bytes
 }
 
-/// Returns corpus files with messages of a hostile peer, and with one valid message of each kind.
-/// The hostile messages are truncated, claim impossible lengths, are nested too deeply, or have
-/// wrong tags.
+/// Returns corpus files containing a valid message of each kind, plus malformed messages that a
+/// hostile peer might send. The malformed messages are truncated, declare impossible lengths, are
+/// nested too deeply, or have wrong tags.
 pub fn files() -> impl Iterator<Item = (String, Vec<u8>)> {
     let sealed = |length: u16| [&length.to_be_bytes()[..], &[0xA7; 80]].concat();
     let whole = hello();
@@ -115,7 +119,7 @@ pub fn files() -> impl Iterator<Item = (String, Vec<u8>)> {
     files.into_iter().map(|(name, bytes)| (name.to_owned(), bytes))
 }
 
-/// Returns requests that a node sends in the encrypted channel.
+/// Returns corpus files containing requests that a node sends over the encrypted channel.
 fn ask_files() -> Vec<(&'static str, Vec<u8>)> {
     let ballot = [0x83, 5, 1, 0xF5];
     let position = [0x83, 5, 1, 9];
@@ -138,7 +142,8 @@ fn ask_files() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// Returns one valid message of each kind that nodes exchange when they found a cluster.
+/// Returns corpus files containing valid examples of the messages that nodes exchange to create a
+/// new cluster.
 fn founding_files() -> Vec<(&'static str, Vec<u8>)> {
     use cluster::founding::{Ballot, Genesis, Vote, Voter};
     use cluster::identity::NodeKey;

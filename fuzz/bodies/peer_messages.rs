@@ -1,9 +1,11 @@
-//! Decodes bytes as messages from other nodes, and passes them to a node. The messages report
-//! receptions, downlinks to send, acknowledgements of downlinks, gateways, and whether a node is
-//! alive. The input also opens and closes connections to other nodes, and advances the time.
+//! Fuzzes a running node by delivering arbitrary bytes to it as messages from its peers. Peers use
+//! these messages to forward uplinks, downlinks and downlink acknowledgements. Peers also report
+//! which gateways they can reach and which nodes are alive. The fuzzer can also open and close the
+//! node's peer connections and advance the clock.
 //!
-//! An input is a list of steps. Each step consists of its kind, a length, and a body of this
-//! length. A message must never stop the node, or make it send messages without end.
+//! Each fuzz input encodes a sequence of test steps. Each step is encoded as a type byte, a length
+//! byte, and a body of that length. No peer message is allowed to crash the node or to trigger an
+//! endless stream of outgoing messages.
 
 use std::net::SocketAddr;
 
@@ -19,14 +21,15 @@ use node::{Config, Effect, Founding, Input, Node};
 use store::model::{PasswordHash, Tenant, User};
 use store::{Entry, Id, Nameplate, NodeId};
 
-/// Limit on the steps in one input.
+/// The fuzzer runs at most this many steps per input.
 const STEPS_MAX: usize = 100;
-/// Limit on the number of effects that one step can cause.
+/// The maximum number of actions, such as sending a message, that the node is allowed to request in
+/// one test step.
 const EFFECTS_MAX: usize = 2_000;
-/// The wall-clock time at which the monotonic clock is zero, in seconds since 1970.
+/// The wall-clock time at which the monotonic clock reads zero, in seconds since the Unix epoch.
 const START: i64 = 1_795_196_800;
 
-/// Runs one input of the fuzzer.
+/// Runs the fuzz target on one input.
 pub fn run(data: &[u8]) {
     let mut world = Alone::new();
     let mut rest = data;
@@ -55,7 +58,7 @@ pub fn run(data: &[u8]) {
     world.pass(Duration::from_secs(5));
 }
 
-/// A node in a cluster of three, with a simulated log that decides each proposal at once.
+/// One node of a three-node cluster, with a mock Raft log that commits every proposal immediately.
 struct Alone {
     node: Node,
     now: Duration,
@@ -155,7 +158,7 @@ fn config() -> Config {
     }
 }
 
-/// Returns the step that delivers a message with this body.
+/// Encodes a fuzz step that delivers `body` to the node as a peer message.
 fn said(body: &[u8]) -> Vec<u8> {
     [&[0, u8::try_from(body.len()).unwrap_or(u8::MAX)], body].concat()
 }

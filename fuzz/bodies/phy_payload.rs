@@ -1,12 +1,12 @@
-//! Reads arbitrary bytes as a PHYPayload. The parser must never panic. The fields of a frame must
-//! stay unchanged when they are written and read again.
+//! Fuzzes the PHYPayload parser. The parser must never panic. The fields of a parsed frame must
+//! survive an encode/decode round trip unchanged.
 
 use lorawan::{
     Aes, DataFrame, DataMessage, Direction, Frame, JoinReqType, Key, MicContext,
     PHY_PAYLOAD_LEN_MAX, SessionCiphers, SessionKeys,
 };
 
-/// Parses the bytes, verifies and decrypts the frame, and writes it again.
+/// Parses the input as a frame, checks the MIC, decrypts the frame, and then re-encodes it.
 pub fn run(bytes: &[u8]) {
     let key = Key::from_bytes([0x2B; 16]);
     let cipher = Aes::new(&key);

@@ -1,17 +1,18 @@
-//! Reads text as a scenario file of the simulator. The parser must never panic. An error message
-//! must be one line with the place of the error. A scenario must stay unchanged when it is written
-//! and read again.
+//! Fuzzes the parser for the simulator's scenario files. The parser must never panic. Each error
+//! message must be a single line that says where in the file the error is. A parsed scenario must
+//! survive a TOML round trip unchanged.
 
 use scenario::{Scenario, ScenarioError};
 
-/// Name of the scenario file in error messages.
+/// The name of the scenario file, as it appears in error messages.
 const FILE: &str = "story.toml";
-/// Longest error message in bytes, so that it fits into a terminal.
+/// The maximum length of an error message in bytes. A message should be short enough to read in a
+/// terminal.
 const MESSAGE_LEN_MAX: usize = 2_000;
-/// Limit on the number of hosts in a scenario: nodes, gateways and clients.
+/// The maximum number of hosts in a scenario: nodes, gateways and clients combined.
 const HOSTS_MAX: usize = 9 + 108 + 210;
 
-/// Runs one input of the fuzzer.
+/// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
     let Ok(text) = core::str::from_utf8(bytes) else { return };
     match Scenario::parse(FILE, text) {
@@ -37,15 +38,16 @@ fn refused(text: &str, error: &ScenarioError) {
             let line: usize = line.trim_end_matches(':').parse().expect("a line");
             assert!((1..=text.lines().count() + 1).contains(&line), "line {line} of {text:?}");
         }
-        // Some errors have no line number, because the message names the key or concerns the whole
-        // file.
+        // These errors have no line number. An invalid value is identified by its TOML key rather
+        // than by a line number. The error for an oversized file does not concern any particular
+        // line.
         ScenarioError::Value { .. } | ScenarioError::TooLarge { .. } => assert_eq!(line, ""),
         ScenarioError::Read { .. } => panic!("it was not asked to read a file"),
     }
 }
 
-/// Invalid scenario files, and a few valid ones. The function [`files`] adds a title and a duration
-/// before each text.
+/// Sample scenario files for testing the parser. Most of the samples are deliberately invalid. The
+/// entries omit the required `title` and `duration` keys, which [`files`] prepends.
 #[rustfmt::skip]
 const FILES: &[(&str, &str)] = &[
     ("smallest", ""),
@@ -105,7 +107,8 @@ const FILES: &[(&str, &str)] = &[
       marks = [\"\"]\n[bounds]\nmemory_mib = 16\n"),
 ];
 
-/// Returns the corpus files that the table defines, each with its name and its bytes.
+/// Returns each entry of `FILES` as a file for the fuzzer's corpus: a file name and the file's
+/// bytes.
 pub fn files() -> impl Iterator<Item = (String, Vec<u8>)> {
     let head = "title = \"t\"\nduration = \"60s\"\n";
     FILES.iter().map(move |(name, rest)| (format!("hand_{name}"), format!("{head}{rest}").into()))

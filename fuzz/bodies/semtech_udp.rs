@@ -1,9 +1,10 @@
-//! Reads arbitrary bytes in the protocol of Semtech's packet forwarder. An input is a datagram for
-//! a server, a datagram for a forwarder, or a whole conversation with the state machine of the
-//! server.
+//! Fuzzes the implementation of the Semtech UDP packet forwarder protocol. A fuzz input is either a
+//! single datagram to parse, or a script of events that drives the server's state machine.
 //!
-//! The first byte of an input chooses its kind. A datagram must stay unchanged when it is written
-//! and read again. Every downlink must have exactly one outcome.
+//! The first byte of the fuzz input selects the mode. Mode 0 parses a gateway's datagram, and mode
+//! 1 parses a server's datagram. Mode 2 feeds a sequence of events to the server. Every parsed
+//! datagram must survive an encode/decode round trip unchanged. The server must report exactly one
+//! outcome for every downlink.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,7 +18,7 @@ use lorawan::{
     CodeRate, CrcStatus, Downlink, DownlinkTiming, GatewayEui, Modulation, TxAck, Uplink,
 };
 
-/// Runs one input of the fuzzer.
+/// Runs the fuzz target on one input.
 pub fn run(data: &[u8]) {
     match data {
         [0, datagram @ ..] => upward(datagram),
@@ -43,8 +44,8 @@ fn upward(datagram: &[u8]) {
             if push.rxpks.is_empty() {
                 return;
             }
-            // The numbers in `stat` are rounded when they are written. The test therefore compares
-            // only the frames.
+            // Only the frames are compared after the round trip. The gateway's `stat` object might
+            // change, because the encoder rounds its values.
             let written = PushData { rxpks: push.rxpks, ..PushData::default() };
             assert_eq!(parse_upward(&written.encode(head)), Ok(Upward::PushData(head, written)));
             let stat = PushData { stat: push.stat, ..PushData::default() };
@@ -64,9 +65,12 @@ fn downward(datagram: &[u8]) {
     assert_eq!(again, Ok(Downward::PullResp { token, txpk }));
 }
 
-/// Simulates an exchange of datagrams between gateways and a server. Each step consists of a type,
-/// a gateway, a token, a length, and that many bytes of body. If the type is unknown, the step lets
-/// the server send a downlink, advances the time, or delivers the body as a datagram.
+/// Simulates an exchange of datagrams between gateways and a server. The fuzz input is a sequence
+/// of records, each describing one step of the exchange. A record consists of four header bytes
+/// (type, gateway, token and body length) and a body. The record types 0, 2 and 5 simulate a
+/// PUSH_DATA, a PULL_DATA and a TX_ACK from a gateway. A record of type 6 makes the server send a
+/// downlink, and a record of type 7 advances the clock. If the record type is unknown, the fuzzer
+/// passes the record's body to the server as a raw datagram.
 fn converse(mut script: &[u8]) {
     let mut talk = Talk {
         server: Server::new(0xFFF0),
@@ -104,7 +108,7 @@ impl Talk {
     fn hear(&mut self, datagram: &[u8]) {
         assert!(datagram.len() <= DATAGRAM_LEN_MAX);
         let from = SocketAddr::from(([192, 0, 2, 1], 1_700));
-        // Gateways with an odd EUI are registered.
+        // This test treats gateways with an odd EUI as registered.
         let registered = |gateway: GatewayEui| gateway.to_be_bytes()[7] % 2 == 1;
         self.server.handle_datagram(self.now, from, datagram, registered);
         self.drain();

@@ -1,4 +1,4 @@
-//! Tests wrong wall clocks, on a single node and on one node of three.
+//! Tests incorrect wall clocks, both on a standalone node and on one node of a three-node cluster.
 
 use std::process::{Command, Output};
 
@@ -16,8 +16,10 @@ const DEVICE: &str = "70b3d57ed0001234";
 const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 const DAY_S: i64 = 24 * 3_600;
 
-/// A computer without a battery clock starts with a time in the past. After its clock is set, no
-/// event counts as too old. The event log keeps all events, and an offline client gets them later.
+/// A computer without a battery-backed clock boots with a time far in the past. When the correct
+/// time is set later, the clock jumps forward by years. After the clock jumps, existing events
+/// appear to be years old, but they must not expire. The event log must keep all events, and an
+/// offline MQTT client must receive them when it reconnects.
 #[test]
 fn clock_set_after_the_start() {
     reproduce("clocks::clock_set_after_the_start");
@@ -60,12 +62,15 @@ fn clock_set_after_the_start() {
     assert_eq!(delivered, wanted);
 }
 
-/// Every member logs once that one clock is wrong. The status of the cluster names the wrong clock
-/// until it is right again.
+/// When one node's clock is wrong, every member logs the problem exactly once. The cluster status
+/// shows a warning about the faulty clock until the clock is corrected.
 #[test]
 fn one_clock_of_three_is_wrong() {
     reproduce("clocks::one_clock_of_three_is_wrong");
-    // The extra hour prevents small errors from changing the number of days.
+    // Set one node's clock five years and one hour ahead. The nodes report the offset between their
+    // clocks in whole days, rounded down. The test expects a reported offset of 1825 days (five
+    // years). The extra hour keeps the measured clock offset above 1825 days despite small
+    // measurement errors.
     let clock = WallClock::ahead_by(5 * 365 * DAY_S + 3_600);
     let mut nodes = [prepared(1), prepared(2), prepared(3)];
     nodes[2].use_clock(&clock);

@@ -1,5 +1,5 @@
-//! Tests the rotation of the cookie: under load, with kills between the phases, and with a member
-//! that is away.
+//! Tests rotating the cluster cookie (the shared secret): under load, with nodes killed between
+//! phases, and with an unreachable member.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -15,7 +15,8 @@ use super::{COOKIE, SOON, cluster_of, joined, members_are, name, prepared, refus
 const NEW: &str = "Zk83hQw1Lr6Vb0Ty5Nc9Xm2Js7Df4Gp8Ua1Eo6Ri3Ky";
 const ROTATE: [&str; 3] = ["cluster", "cookie", "rotate"];
 
-/// Returns whether a node sends any byte to a caller with this cookie.
+/// Starts a handshake with `node` using the given cluster cookie, and returns whether the node
+/// responds at all.
 fn answers(node: &Tern, cookie: &str) -> bool {
     let mut first = [0; 128];
     let mut state = handshake(&cookie_key(cookie, "tern"), true);
@@ -30,14 +31,15 @@ fn stored(node: &Tern) -> String {
     std::fs::read_to_string(node.data().join("cluster.cookie")).unwrap().trim().to_owned()
 }
 
-/// Writes a cookie into a file as Notepad does, and returns the path.
+/// Writes a cluster cookie to a file in Notepad's style, with a byte order mark and CRLF. Returns
+/// the file's path.
 fn file_with(cookie: &str, node: &Tern) -> String {
     let path = node.data().with_file_name("new.cookie");
     std::fs::write(&path, format!("\u{feff}{cookie}\r\n")).unwrap();
     path.to_str().unwrap().to_owned()
 }
 
-/// Waits until the cluster can decide, after a restart or a change of the leader.
+/// Waits until the cluster can commit entries again after a restart or a leader change.
 fn settle(nodes: &[Tern]) {
     nodes.iter().for_each(|node| members_are(node, &[1, 2, 3]));
 }
@@ -63,7 +65,7 @@ fn a_rotation_under_load_loses_nothing_and_shuts_out_the_old_cookie() {
     assert!(caller.greet(&Hello::default()).unwrap().0);
     let done = n2.json(&[&ROTATE[..], &["--file", &file_with(NEW, n2)]].concat());
     assert_eq!(done["outdatedSettings"].as_array().unwrap().len(), 3, "{done}");
-    // The request asks whether the node is alive.
+    // These bytes encode a request that asks whether the node is alive.
     assert_eq!(caller.ask(1, &[0x82, 0x00, 0x80]), None, "an open connection ends");
     stage.wait_delivered(25);
     for node in &stage.nodes {
@@ -99,7 +101,8 @@ fn a_rotation_survives_kills_after_each_phase_and_is_finished_by_another_member(
         let (status, answer) = nodes[asked].call("POST", "/api/v1/cluster/cookie/rotate", &body);
         assert_eq!(status, 200, "{answer}");
         nodes.iter_mut().for_each(Tern::kill);
-        // The first node has died between the writes of its two files.
+        // Simulate a crash of the first node after it wrote `cookie.rotation` but before it updated
+        // `cluster.cookie`.
         std::fs::write(nodes[0].data().join("cluster.cookie"), COOKIE).unwrap();
         nodes.iter_mut().for_each(Tern::spawn);
         nodes.iter_mut().for_each(Tern::wait_ready);
@@ -111,7 +114,8 @@ fn a_rotation_survives_kills_after_each_phase_and_is_finished_by_another_member(
     let cluster: store::Id = status["clusterId"].as_str().unwrap().parse().unwrap();
     let mut caller = Insider::knock(nodes[0].peers(), &cookie_key(COOKIE, "tern"));
     assert!(caller.greet(&Hello { cluster: Some(cluster.0), ..Hello::default() }).unwrap().0);
-    // The request asks how far the rotation is, and the answer is "not ready".
+    // Ask the node how far it has got with the cookie rotation. The request is encoded by hand. The
+    // expected response is "not ready".
     let answer = caller.ask(1, &[0x82, 0x18, 60, 0x81, 0x82, 0x00, 0x80]).unwrap();
     assert_eq!(answer, [0x82, 0x01, 0x81, 0x82, 0x03, 0x80], "only members learn the new cookie");
     let advice = status["advice"].to_string();
@@ -145,7 +149,7 @@ fn a_member_that_is_away_stops_a_rotation_or_is_left_behind() {
         nodes[2].log().contains("tern cluster cookie import").then_some(())
     });
     nodes[2].ok(&["cluster", "cookie", "import", &file]);
-    // Both nodes start with the old cookie in their setting.
+    // Both nodes restart with the old cluster cookie still in their `cluster.cookie` setting.
     for node in &mut nodes[1..] {
         node.kill();
         node.start_again();

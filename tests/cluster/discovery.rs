@@ -1,7 +1,9 @@
-//! Tests how nodes find each other: by a list, by multicast, by DNS and by etcd. The tests with
-//! `guide` in their names use the settings that users of EMQX and eWallet know.
+//! Tests how nodes discover each other: through a static list, multicast, DNS or etcd. Tests with
+//! `guide` in their names copy their settings from the clustering guides of two other projects,
+//! EMQX and eWallet.
 //!
-//! `TERN_ROUNDS` sets how often the tests of first starts begin a new cluster.
+//! Some tests repeatedly form a new cluster from scratch. The environment variable `TERN_ROUNDS`
+//! sets the number of repetitions.
 
 mod dns;
 mod etcd;
@@ -16,19 +18,20 @@ use tests::{Tern, eventually};
 
 use super::{COOKIE, SOON, set_aside};
 
-/// Number of first starts that a test tries.
+/// How many times a test forms a new cluster from scratch.
 fn rounds() -> u32 {
     std::env::var("TERN_ROUNDS").map_or(5, |text| text.parse().unwrap())
 }
 
-/// Prepares a node with the cookie and without a name.
+/// Prepares a node that has the cluster cookie configured, but no node name.
 fn nameless() -> Tern {
     let mut node = Tern::prepare(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]);
     node.set("cluster.cookie", COOKIE);
     node
 }
 
-/// Prepares nodes that have the same ports at different loopback addresses, like machines.
+/// Prepares nodes that mimic separate machines: each node has its own loopback address, and all use
+/// the same ports.
 fn machines(count: u32) -> Vec<Tern> {
     let first = own_addresses().to_bits();
     let mut nodes: Vec<Tern> = Vec::new();
@@ -43,7 +46,7 @@ fn machines(count: u32) -> Vec<Tern> {
     nodes
 }
 
-/// Gives all nodes the settings in `lines`, of which each is `name = value`.
+/// Applies the settings in `lines` to all nodes. Each line has the form `name = value`.
 fn configure(nodes: &mut [Tern], lines: &str) {
     for (name, value) in lines.lines().filter_map(|line| line.split_once('=')) {
         nodes.iter_mut().for_each(|node| node.set(name.trim(), value.trim()));
@@ -54,13 +57,14 @@ fn logs(nodes: &[Tern]) -> String {
     nodes.iter().map(Tern::log).collect::<Vec<_>>().join("\n-----\n")
 }
 
-/// Calls the API of a node whose process may have just started.
+/// Sends a GET request to a node's API. The node's process might have only just started, so this
+/// function first waits until `/health/live` responds.
 fn get(node: &Tern, path: &str) -> Value {
     eventually("the node answers", SOON, || node.get("/health/live"));
     node.call("GET", path, "").1
 }
 
-/// Waits until `condition` holds, and shows the logs of the nodes if it does not.
+/// Waits until `condition` holds. On timeout, panics and prints the nodes' logs.
 fn wait(what: &str, nodes: &[Tern], mut condition: impl FnMut() -> bool) {
     let since = std::time::Instant::now();
     while !condition() {
@@ -69,7 +73,8 @@ fn wait(what: &str, nodes: &[Tern], mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Waits until exactly these nodes are the running voters of one cluster, and returns its id.
+/// Waits until the given nodes have formed a single cluster in which they are all running voters.
+/// The cluster must have no other running voters. Returns the cluster's id.
 fn are_one(nodes: &[Tern]) -> Value {
     let mut id = Value::Null;
     wait("one cluster", nodes, || {
@@ -84,7 +89,8 @@ fn are_one(nodes: &[Tern]) -> Value {
     id
 }
 
-/// Starts empty nodes at once. They must found one cluster, and no second one on the way.
+/// Starts several nodes with empty data folders at the same time. Asserts that the nodes form a
+/// single cluster, and that no second cluster ever existed, even temporarily.
 fn start_as_one(nodes: &mut [Tern]) -> Value {
     nodes.iter_mut().for_each(Tern::spawn);
     let id = are_one(nodes);
@@ -93,14 +99,14 @@ fn start_as_one(nodes: &mut [Tern]) -> Value {
     id
 }
 
-/// Checks that the cluster is the same as before, and still takes a change.
+/// Checks that the cluster is unchanged and still accepts writes.
 fn is_undisturbed(nodes: &[Tern], id: &Value, application: &str) {
     assert_eq!(&are_one(nodes), id);
     nodes[0].ok(&["application", "add", application]);
     assert!(!logs(nodes).contains("counts a member as down"), "{}", logs(nodes));
 }
 
-/// Waits until the answer of `GET /api/v1/discovery` contains a text.
+/// Waits until the response to `GET /api/v1/discovery` contains `text`.
 fn reports(node: &Tern, text: &str) {
     let says = || get(node, "/api/v1/discovery").to_string().contains(text);
     wait(&format!("discovery says {text:?}"), std::slice::from_ref(node), says);

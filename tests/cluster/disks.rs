@@ -1,7 +1,7 @@
-//! Fills the disks of a cluster one after the other, and frees them again.
+//! Fills the disks of a cluster's nodes one after the other, and then frees the space again.
 //!
-//! Each node has a small disk in memory. Only root can create such a disk. Without root, the test
-//! prints that it was skipped.
+//! Each node stores its data on a small tmpfs file system. Only root can mount a tmpfs. When run
+//! without root privileges, the test prints a message saying that it was skipped.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -14,7 +14,9 @@ use super::{SOON, members_are, name, prepared, reproduce};
 
 /// Size of each disk in MiB.
 const DISK_MIB: u64 = 64;
-/// Free space in bytes on a disk that counts as full. The node's log still works with this space.
+/// The number of bytes to leave free on a nearly full disk. The value is low enough that the node
+/// reports its disk as full. The remaining space is still enough for the node to append to its Raft
+/// log.
 const SPARE: u64 = 6 << 20;
 
 /// Three nodes with one small disk each.
@@ -61,7 +63,7 @@ impl Drop for Site {
     }
 }
 
-/// Returns the path of the file that fills a node's disk.
+/// Returns the path of the dummy file that the test writes to use up a node's disk space.
 fn filler(node: &Tern) -> PathBuf {
     node.data().join("filler")
 }
@@ -74,7 +76,7 @@ fn fill(path: &Path, spare: u64) {
     file.set_len(length.saturating_sub(spare)).expect("a shorter file");
 }
 
-/// Returns the index of the leader, according to `node`.
+/// Asks `node` which member is the leader, and returns the leader's position in the list of nodes.
 fn leader(node: &Tern) -> Option<usize> {
     let (_, info) = node.call("GET", "/api/v1/cluster", "");
     let leader = info["members"].as_array()?.iter().find(|one| one["leads"] == true)?;

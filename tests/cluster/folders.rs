@@ -30,8 +30,9 @@ fn node_id(node: &Tern) -> u64 {
     node.json(&["cluster", "status"])["nodeId"].as_u64().unwrap()
 }
 
-/// One node of three starts with an old copy of its data folder. The other two nodes then run one
-/// after the other, and only one of them has all log entries. No accepted change may get lost.
+/// One of three nodes boots from an old copy of its data folder. Only one of the other two nodes
+/// has the complete Raft log. The test stops the up-to-date node, and then starts the node whose
+/// log is incomplete. Every committed change must survive.
 #[test]
 fn a_restored_folder_never_votes_with_what_it_has_forgotten() {
     reproduce("folders::a_restored_folder_never_votes_with_what_it_has_forgotten");
@@ -63,7 +64,10 @@ fn a_restored_folder_never_votes_with_what_it_has_forgotten() {
     assert!(node_id(&n3) > before && set_aside(&n3, "pre-join"));
 }
 
-/// The same backup of a folder is put back twice. The first time has changed the node's raft id.
+/// A node's data folder is restored from the same backup twice in a row. When the node first boots
+/// from the backup, it rejoins the cluster under a new Raft ID. The cluster retires the node's
+/// original Raft ID. The backup still contains the retired Raft ID, so after the second restore the
+/// node boots with an ID that the cluster rejects.
 #[test]
 fn a_folder_can_be_restored_twice() {
     reproduce("folders::a_folder_can_be_restored_twice");
@@ -82,7 +86,8 @@ fn a_folder_can_be_restored_twice() {
     }
 }
 
-/// After the rollback of a disk snapshot, the storage file is the same but contains less.
+/// After a disk is rolled back to a snapshot, the storage file keeps its inode but lacks the most
+/// recent log entries.
 #[test]
 fn a_disk_that_was_set_back_is_noticed_by_the_others() {
     reproduce("folders::a_disk_that_was_set_back_is_noticed_by_the_others");
@@ -95,7 +100,7 @@ fn a_disk_that_was_set_back_is_noticed_by_the_others() {
     add_device(&n1, DEVICE);
     devices_are(&n3, &[DEVICE]);
     n3.stop();
-    // Writing into the same file keeps its inode number and creation time.
+    // Overwriting the file in place preserves its inode number and creation time.
     std::fs::write(&file, snapshot).unwrap();
     n3.start_again();
     for node in [&n1, &n2, &n3] {
@@ -105,8 +110,8 @@ fn a_disk_that_was_set_back_is_noticed_by_the_others() {
     assert!(node_id(&n3) > before, "{}", n3.log());
 }
 
-/// A single node continues after its data folder was copied to a new disk. A cluster also continues
-/// if all its nodes move to new disks at the same time.
+/// A standalone node keeps working after its data folder is copied to a new disk. A cluster also
+/// keeps working if all its nodes move to new disks at the same time.
 #[test]
 fn nodes_that_all_move_to_new_disks_go_on() {
     reproduce("folders::nodes_that_all_move_to_new_disks_go_on");
@@ -132,14 +137,16 @@ fn nodes_that_all_move_to_new_disks_go_on() {
     assert!(!nodes.iter().any(|node| set_aside(node, "pre-join")), "nobody had to copy anything");
 }
 
-/// Starts a node that must refuse its data folder, and returns its log.
+/// Starts a node that is expected to reject its data folder and exit. Returns the node's log
+/// output.
 fn refuses(node: &mut Tern) -> String {
     node.spawn();
     assert!(!node.ended(SOON).success(), "{}", node.log());
     node.log()
 }
 
-/// A node refuses a folder with files of two nodes, and a folder with keys but no storage.
+/// A node refuses to start if its data folder mixes files from two nodes, or contains the key file
+/// but no storage file.
 #[test]
 fn a_folder_whose_files_do_not_belong_together_is_refused() {
     reproduce("folders::a_folder_whose_files_do_not_belong_together_is_refused");

@@ -1,4 +1,5 @@
-//! Tests how nodes join a cluster: by command, by configuration, and through the API.
+//! Tests how nodes join a cluster: from the command line, through configuration, and through the
+//! API.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -14,14 +15,15 @@ use super::{
 
 const DEVICE: &str = "70b3d57ed0001234";
 
-/// A node without data joins the node with data, whichever node receives the command.
+/// If only one of two nodes holds data, the empty node always moves to the other node's cluster. It
+/// does not matter which node runs the join command.
 #[test]
 fn join_either_side() {
     reproduce("join::join_either_side");
     let [n1, n2, n3] = singles();
     add_device(&n1, DEVICE);
-    // Run the command on `n1`, which has a device. The other node has no devices, so it joins the
-    // cluster of `n1`.
+    // Run `tern cluster join` on `n1`, which has a registered device. To preserve that data, the
+    // empty node `n2` joins the cluster of `n1`, rather than the other way around.
     let said = n1.ok(&["cluster", "join", &place(2, &n2)]);
     assert!(said.starts_with("Join the cluster successfully.\nCluster status: "), "{said}");
     for node in [&n1, &n2] {
@@ -29,7 +31,8 @@ fn join_either_side() {
         devices_are(node, &[DEVICE]);
     }
     assert!(set_aside(&n2, "pre-join") && !set_aside(&n1, "pre-join"));
-    // Both nodes have devices, so a join needs `--discard-local`.
+    // Now `n1` and `n3` each hold a different device. Joining the cluster would discard the data on
+    // `n3`, so the command requires `--discard-local`.
     add_device(&n3, "70b3d57ed0009999");
     let said = refused(&n3, &["cluster", "join", &place(1, &n1)]);
     assert!(said.contains("--discard-local"), "{said}");
@@ -39,7 +42,9 @@ fn join_either_side() {
     devices_are(&n3, &[DEVICE]);
 }
 
-/// A node cannot join itself, a node that is down, or its own cluster again.
+/// Runs `tern cluster join` in three situations where it must have no effect. First, the command is
+/// given the node's own name or address as the target. Next, the node tries to join a node that is
+/// not running. Finally, two nodes that already belong to the same cluster try to join each other.
 #[test]
 fn join_self_down_and_twice() {
     reproduce("join::join_self_down_and_twice");
@@ -61,7 +66,7 @@ fn join_self_down_and_twice() {
     assert_eq!(n2.json(&["cluster", "status"])["members"], before["members"]);
 }
 
-/// Two nodes receive the command to join each other simultaneously. The nodes must form one
+/// At the same moment, each of two nodes is told to join the other node. The nodes must form one
 /// cluster.
 #[test]
 fn join_each_other_simultaneously() {
@@ -85,18 +90,21 @@ fn join_each_other_simultaneously() {
     for node in [&n1, &n2] {
         members_are(node, &[1, 2]);
     }
-    // Only the node that joined has moved its old data to another folder.
+    // When a node joins another cluster, it archives its old data. Exactly one of the two nodes
+    // should have joined the other's cluster, so exactly one node should have archived its data.
     assert_eq!([&n1, &n2].into_iter().filter(|node| set_aside(node, "pre-join")).count(), 1);
 }
 
-/// Four nodes join a fifth node at the same time. More nodes would be too slow on the test
-/// machines, which have two cores.
+/// Four nodes join a fifth node at the same time. Using more nodes would make the test too slow on
+/// the two-core test machines.
 #[test]
 fn join_many_simultaneously() {
     reproduce("join::join_many_simultaneously");
     let nodes: [Tern; 5] = singles();
     let first = place(1, &nodes[0]);
-    // The other nodes join the first node, because only the first node has a device.
+    // When an empty cluster and a cluster with data are joined, the cluster with data always
+    // survives. Register a device on the first node only, so that the other nodes always move into
+    // the first node's cluster.
     add_device(&nodes[0], DEVICE);
     let since = Instant::now();
     std::thread::scope(|scope| {
@@ -109,7 +117,8 @@ fn join_many_simultaneously() {
     println!("all members after {:?}", since.elapsed());
 }
 
-/// A node refuses peers with a different cookie, and does not answer unknown clients.
+/// A node rejects peers that have a different cluster cookie (shared secret), and sends nothing to
+/// unauthenticated clients.
 #[test]
 fn join_wrong_secret() {
     reproduce("join::join_wrong_secret");
@@ -127,12 +136,12 @@ fn join_wrong_secret() {
         assert_eq!(lines(), 1, "{}", node.log());
         members_are(node, &[node_number(node)]);
     }
-    // A client without the cookie does not receive a single byte.
+    // A client that does not know the cluster cookie must not receive a single byte.
     let mut stranger = TcpStream::connect(n1.peers()).unwrap();
     stranger.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
     stranger.write_all(&[7; 200]).unwrap();
     let mut answer = Vec::new();
-    // An error is ignored, because the node can close or reset the connection.
+    // Ignore read errors, because the node might either close or reset the connection.
     let _ = stranger.read_to_end(&mut answer);
     assert!(answer.is_empty(), "{answer:?}");
 }
@@ -143,13 +152,15 @@ fn node_number(node: &Tern) -> u8 {
     name[1..2].parse().unwrap()
 }
 
-/// The setting `db_master` has an effect only at a node's first start.
+/// If the setting `db_master` names another node, this node joins the cluster of the named node.
+/// The setting takes effect only when a node boots for the first time.
 #[test]
 fn db_master_first_start_only() {
     reproduce("join::db_master_first_start_only");
     let (mut n1, mut n2) = (prepared(1), prepared(2));
     n2.set("db_master", &format!("n1@{}", n1.peers()));
-    // The second node waits for the first node, which is not running yet.
+    // Start the second node before the first. The second node must wait until it can join the first
+    // node.
     n2.spawn();
     let forming = || n2.get("/health/ready").filter(|(status, _)| *status == 503);
     let (_, body) = eventually("it waits", SOON, forming);
@@ -191,7 +202,7 @@ fn web_admin_add_server() {
     assert!(list[0]["disk"][0]["size_kb"].as_u64().unwrap() > 0, "{list}");
 }
 
-/// A node that does not belong to a cluster yet refuses a request to join it.
+/// A node that is still waiting to form a cluster rejects join requests from other nodes.
 #[test]
 fn booting_node_refuses_join() {
     reproduce("join::booting_node_refuses_join");
@@ -213,8 +224,8 @@ fn booting_node_refuses_join() {
     members_are(&n2, &[1, 2]);
 }
 
-/// Checks what an operator sees of a cluster of two nodes, while both run and while one of them is
-/// down.
+/// Checks the status that an operator sees for a two-node cluster, first with both nodes running
+/// and then with one node down.
 #[test]
 fn what_is_said_of_a_cluster() {
     reproduce("join::what_is_said_of_a_cluster");

@@ -1,14 +1,15 @@
-//! Tests clusters whose nodes die, restart or join under load. There are up to three node
-//! processes, gateways that switch to the next node when their node does not answer, and an MQTT
-//! subscriber with a persistent session.
+//! Tests clusters whose nodes die, restart or join under load. Each test runs up to three node
+//! processes, simulated gateways, and an MQTT subscriber with a persistent session. A gateway fails
+//! over to the next node when its current node stops responding.
 //!
-//! An uplink may be lost only if every node that received it dies. The tests also check that all
-//! copies of an event are equal, and that no two downlink frames have the same counter value. The
-//! tests measure and print durations, but do not check them.
+//! The tests tolerate a lost uplink only if every node that received the uplink was killed. The
+//! tests also check that all copies of an event are identical, and that no two downlinks use the
+//! same frame counter. The tests measure and print timings, but make no assertions about them.
 //!
-//! * `TERN_KILLS`, `TERN_RATE`, `TERN_COPIES`, `TERN_DEVICES`: set the size of the tests, for runs
-//!   that are longer than those of `make test`.
-//! * `TERN_ORDERS`: number of orders in which the nodes are restarted.
+//! * `TERN_KILLS`, `TERN_RATE`, `TERN_COPIES`, `TERN_DEVICES`: scale the tests up, for longer runs
+//!   than `make test` performs.
+//! * `TERN_ORDERS`: how many rolling restarts to run. The rolling restarts cycle through three
+//!   fixed orders of the nodes.
 //! * `TERN_RELEASE`: path of a release build that the tests run instead of the debug build.
 
 use std::collections::BTreeSet;
@@ -25,10 +26,10 @@ use tests::{Tern, eventually, traffic};
 
 use super::{COOKIE, SOON, name, reproduce};
 
-/// How long an uplink can exist on a single node, before other nodes store it. An uplink that
-/// exists on only one node can be lost if this node dies within this time.
+/// How long a node is allowed to take to replicate a newly received uplink. The tests tolerate the
+/// loss of an uplink if the receiving node is killed before this time has elapsed.
 const IN_MEMORY_ALONE: Duration = Duration::from_secs(1);
-/// Time from the end of an uplink to RX2, the last chance for an answer.
+/// Time from the end of an uplink to RX2, the last receive window in which the server can respond.
 const WINDOWS: Duration = Duration::from_secs(2);
 /// Uplinks per second in `make test`, where the nodes are debug builds.
 const RATE: u32 = 25;
@@ -37,14 +38,16 @@ pub(super) fn number(variable: &str, default: u32) -> u32 {
     std::env::var(variable).map_or(default, |text| text.parse().expect("a number"))
 }
 
-/// Returns how many devices are needed, so that each device sends about every ten seconds. Every
-/// n-th uplink is confirmed. The number of devices has no common divisor with n, so every device
-/// sends confirmed uplinks.
+/// Returns the number of devices to simulate for a total of `rate` uplinks per second. Each device
+/// then sends about once every ten seconds. The devices send in turn, and every fifth uplink is a
+/// confirmed uplink. If the device count were a multiple of five, every fifth uplink would come
+/// from the same few devices in each round. The count therefore includes one extra device. With 100
+/// devices, for example, only 20 would ever send a confirmed uplink.
 const fn devices(rate: u32) -> u32 {
     10 * rate + 1
 }
 
-/// The nodes of a test, with the load on them.
+/// The test fixture: the running nodes, the simulated gateways and devices, and an MQTT subscriber.
 pub(super) struct Stage {
     pub(super) nodes: Vec<Tern>,
     pub(super) fleet: Fleet,
@@ -62,7 +65,7 @@ struct Outage {
     from: Duration,
     /// The time at which the node was ready again.
     until: Duration,
-    /// The time at which the node had caught up with the log.
+    /// The time at which the node finished catching up with the Raft log.
     level: Duration,
 }
 
@@ -101,7 +104,8 @@ impl Stage {
         let copies = usize::try_from(copies).unwrap().min(nodes.len());
         let config = FleetConfig {
             nodes: nodes.iter().map(Tern::udp).collect(),
-            // There must be enough gateways to answer one uplink in five.
+            // Every fifth uplink is confirmed, so there must be enough gateways to transmit the
+            // acknowledgements.
             gateways_each: usize::try_from((rate / 50).clamp(2, 20)).unwrap(),
             copies,
             devices,
@@ -134,7 +138,8 @@ impl Stage {
         Self::with_reader(nodes, config, |_| {})
     }
 
-    /// Like [`Self::with_load`]. `read` sees each event first, and may change it.
+    /// Like [`Self::with_load`]. The callback `read` is called on each event before the event is
+    /// recorded, and can modify it.
     pub(super) fn with_reader(
         nodes: Vec<Tern>,
         config: FleetConfig,
@@ -145,8 +150,8 @@ impl Stage {
         let mut client = ClientConfig::new(Version::V5, "auditor")
             .account("auditor", &account.password)
             .persistent(3_600);
-        // A paused process keeps its connections open, so the client must detect that the node no
-        // longer answers.
+        // A paused process keeps its connections open, so the client needs short timeouts to detect
+        // that the node has stopped responding.
         client.connect.keep_alive_secs = 2;
         client.answer_timeout = Duration::from_secs(2);
         let brokers = nodes.iter().map(Tern::mqtt).collect();
@@ -156,7 +161,8 @@ impl Stage {
         Self { nodes, fleet, subscriber, devices, outages: Vec::new(), _balancer: None }
     }
 
-    /// Asks the running node `asked` for the leader of the cluster.
+    /// Returns the index of the cluster's leader. The argument is the index of the node to query,
+    /// which must be running.
     pub(super) fn leader(&self, asked: usize) -> usize {
         eventually("a leader", SOON, || {
             let (_, info) = self.nodes[asked].call("GET", "/api/v1/cluster", "");
@@ -187,8 +193,7 @@ impl Stage {
         });
     }
 
-    /// Kills a node, waits for the time `gone`, and starts the node again with the same data
-    /// folder.
+    /// Kills a node, waits for the given duration, and restarts the node with the same data folder.
     fn kill(&mut self, node: usize, gone: Duration) {
         let from = self.fleet.now();
         self.nodes[node].kill();
@@ -197,7 +202,7 @@ impl Stage {
         self.returned(node, from);
     }
 
-    /// Pauses the process of a node for the time `gone`.
+    /// Pauses a node's process for the given duration.
     fn pause(&mut self, node: usize, gone: Duration) {
         let from = self.fleet.now();
         self.nodes[node].signal("STOP");
@@ -261,10 +266,11 @@ impl Stage {
 }
 
 impl Stage {
-    /// Divides the uplinks without an MQTT event (`open`) into those that the event log contains,
-    /// and those that are missing. A client can miss the event of an uplink that the event log
-    /// contains. After an outage at a high rate, the queue of the MQTT session can be full and drop
-    /// its oldest events.
+    /// Splits the undelivered uplinks into two lists by looking them up in the nodes' event logs.
+    /// The first list holds the uplinks that are in every node's event log, and the second list
+    /// holds the rest. An uplink that reached the event log is not considered lost, even if the
+    /// MQTT subscriber never received it. When the uplink rate is high, the subscriber's session
+    /// queue can overflow during an outage and drop its oldest events.
     fn in_the_log<'a>(&self, open: Vec<&'a Uplink>) -> (Vec<&'a Uplink>, Vec<&'a Uplink>) {
         if open.is_empty() {
             return (open, Vec::new());
@@ -278,7 +284,8 @@ impl Stage {
         open.into_iter().partition(|one| logs.iter().all(|log| log.contains(&one.number)))
     }
 
-    /// Returns the numbers of all uplinks in the event log of a node.
+    /// Returns the uplinks in a node's event log. Each uplink is identified by its position in the
+    /// sequence that the test sent.
     fn logged(&self, tern: &Tern) -> BTreeSet<u32> {
         let (mut after, mut numbers) = (0, BTreeSet::new());
         loop {
@@ -295,7 +302,8 @@ impl Stage {
     }
 }
 
-/// Makes a function that records MQTT events, and panics if two different events have the same id.
+/// Returns a callback that records MQTT events. The callback panics if two different events have
+/// the same id.
 fn sink(
     witness: impl Fn(u32, u32) + Send,
     mut read: impl FnMut(&mut Value) + Send,
@@ -313,7 +321,8 @@ fn sink(
     }
 }
 
-/// Returns the number of the device and the frame counter of an uplink event.
+/// Extracts two values from an uplink event: the device's index in the test fleet, and the frame
+/// counter.
 pub(super) fn identity(body: &Value) -> (u32, u32) {
     let dev_eui = body["deviceInfo"]["devEui"].as_str().expect("an uplink has a device");
     let first = u64::from_be_bytes(traffic::dev_eui(0).to_be_bytes());
@@ -322,13 +331,14 @@ pub(super) fn identity(body: &Value) -> (u32, u32) {
     (u32::try_from(device).unwrap(), u32::try_from(fcnt).unwrap())
 }
 
-/// Reports whether a node has acknowledged the uplink, but the uplink's event has not arrived yet.
+/// Returns whether the uplink is awaiting delivery. An uplink awaits delivery from the time a node
+/// acknowledges it until the MQTT subscriber receives its event.
 fn is_open(uplink: &Uplink) -> bool {
     uplink.acked[0].is_some() && uplink.delivered.is_none()
 }
 
-/// Returns whether the uplink was lost because each node that received it was killed shortly
-/// afterwards.
+/// Returns whether the test should tolerate the loss of this uplink. The loss is tolerated if every
+/// node that received the uplink was killed shortly afterwards.
 fn went_with_its_nodes(uplink: &Uplink, outages: &[Outage]) -> bool {
     uplink.acked.iter().flatten().all(|acked| {
         outages.iter().any(|outage| {
@@ -355,7 +365,7 @@ fn answers(uplinks: &[Uplink]) {
     );
 }
 
-/// Prints the outages of nodes, and the gaps between events.
+/// Prints statistics about node outages and about the gaps between events.
 fn unavailability(uplinks: &[Uplink], outages: &[Outage]) {
     let mut delivered: Vec<_> = uplinks.iter().filter_map(|one| one.delivered).collect();
     delivered.sort_unstable();
@@ -397,22 +407,23 @@ fn leaders_die_under_load() {
     let mut alive = 0;
     for kill in 0..kills {
         let leader = stage.leader(alive);
-        // Each outage has a different length. The step of 377 ms is no round number, so that each
-        // kill interrupts the nodes at a different point of their work.
+        // Each outage has a different length. The step of 377 ms is deliberately not a round
+        // number, so that each kill interrupts the nodes at a different point in their work.
         stage.kill(leader, Duration::from_millis(500 + u64::from(kill) * 377 % 2_500));
         let outage = stage.outages.last().unwrap();
         println!("kill {}: {outage:?}", kill + 1);
         alive = (leader + 1) % 3;
-        // Each pause between two kills has a different length.
+        // The pause between two kills also varies in length.
         std::thread::sleep(Duration::from_millis(1_500 + u64::from(kill) * 211 % 1_000));
     }
     let title = format!("{kills} leaders killed at {rate} uplinks/s, {copies} gateways a frame");
     stage.close(&title);
 }
 
-/// One node is killed or paused for some seconds. Each uplink reaches a gateway of every node. With
-/// `TERN_GONE=all`, each node in turn is killed or paused for five seconds, at 100 uplinks per
-/// second.
+/// One node is killed or paused for a few seconds. Each uplink is received by three gateways, and
+/// each of these gateways is connected to a different node. If the environment variable `TERN_GONE`
+/// is set to `all`, the test is repeated for each of the three nodes. The load is then 100 uplinks
+/// per second, and each outage lasts five seconds.
 #[test]
 fn any_one_node_is_gone_for_five_seconds() {
     reproduce("kills::any_one_node_is_gone_for_five_seconds");
@@ -437,8 +448,8 @@ fn any_one_node_is_gone_for_five_seconds() {
     }
 }
 
-/// An operator restarts one node after the other with SIGTERM, as for an upgrade. No acknowledged
-/// uplink is lost, and the persistent MQTT session gets all events.
+/// An operator restarts the nodes one at a time with SIGTERM, as in a rolling upgrade. Every
+/// acknowledged uplink must survive, and the persistent MQTT session must receive all events.
 #[test]
 fn rolling_restart_loses_nothing() {
     reproduce("kills::rolling_restart_loses_nothing");
@@ -459,8 +470,8 @@ fn rolling_restart_loses_nothing() {
     }
 }
 
-/// A new node joins a node with many devices while these devices send. In `make soak`, there are
-/// 100,000 devices.
+/// A single-node cluster has many registered devices. A second node joins the cluster while the
+/// devices are sending uplinks. In `make soak`, there are 100,000 devices.
 #[test]
 fn a_node_joins_many_devices_under_load() {
     reproduce("kills::a_node_joins_many_devices_under_load");
@@ -484,8 +495,8 @@ fn a_node_joins_many_devices_under_load() {
     ));
 }
 
-/// Measures a load without killed nodes: `TERN_NODES` nodes receive `TERN_RATE` uplinks per second
-/// for `TERN_SECONDS` seconds.
+/// Measures performance under a steady load, without killing any node. The test sends `TERN_RATE`
+/// uplinks per second to `TERN_NODES` nodes for `TERN_SECONDS` seconds.
 #[test]
 #[ignore = "a measurement: deploy/soak.sh runs it with a release build"]
 fn steady_load() {

@@ -31,7 +31,7 @@ fn join_leave_basic() {
         "Leave the cluster successfully.\nCluster status: [{running_nodes,['n2@127.0.0.1']}]\n";
     assert_eq!(said, alone);
     n3.ok(&["cluster", "leave"]);
-    // Each node that has left the cluster is now empty, and the only member of its own cluster.
+    // After leaving, each node is the only member of a new, empty cluster.
     for (node, number) in [(&n2, 2), (&n3, 3)] {
         members_are(node, &[number]);
         devices_are(node, &[]);
@@ -69,7 +69,8 @@ fn web_admin_remove_server() {
     assert!(n3.log().contains("removed from cluster"), "{}", n3.log());
     assert!(set_aside(&n3, "removed"));
     members_are(&n1, &[1, 2]);
-    // The removed node does not return to the cluster by itself, and does not serve clients.
+    // After a restart, the removed node must not rejoin the cluster automatically, and must not
+    // serve clients.
     n3.spawn();
     eventually("it runs", SOON, || n3.get("/health/live"));
     members_are(&n3, &[3]);
@@ -77,9 +78,9 @@ fn web_admin_remove_server() {
     is_left(&n3);
 }
 
-/// Checks that the health, the status and the log of a node report that it has left its cluster.
-/// Each of the three texts must name the commands `tern cluster join` and `tern cluster
-/// standalone`.
+/// Checks that a node's health endpoint, status commands and log output all report that the node
+/// has left its cluster. Each message must suggest the commands `tern cluster join` and
+/// `tern cluster standalone`.
 fn is_left(node: &Tern) {
     let advice = ["has left its cluster", "tern cluster join", "tern cluster standalone"];
     let says = |what: &str, text: &str| {
@@ -98,8 +99,11 @@ fn is_left(node: &Tern) {
     says("log", &node.log());
 }
 
-/// A node that has left its cluster can form a cluster of its own. The new cluster starts after the
-/// command `tern cluster standalone`, or as soon as data is added.
+/// A node that has left its cluster can be put back into service as a single-node cluster. After
+/// leaving, the node reports "not ready" until an operator runs `tern cluster standalone`.
+/// Registering a gateway or storing other data on the node has the same effect as
+/// `tern cluster standalone`. An operator who stores data on the node evidently intends to keep
+/// using it as a single-node cluster.
 #[test]
 fn a_node_that_has_left_is_made_of_use_again() {
     reproduce("leave::a_node_that_has_left_is_made_of_use_again");
@@ -137,7 +141,7 @@ fn remove_dead_node() {
     members_are(&n1, &[1, 2]);
 }
 
-/// A node that has left a cluster can join it again at once, as a new member.
+/// A node that has left a cluster can rejoin it immediately, as a new member.
 #[test]
 fn leave_then_join_quickly() {
     reproduce("leave::leave_then_join_quickly");
@@ -150,8 +154,8 @@ fn leave_then_join_quickly() {
     assert_ne!(n2.json(&["cluster", "status"])["nodeId"], before, "a new member");
 }
 
-/// A drained node transfers the leadership to another node, and its health check fails for load
-/// balancers.
+/// When an operator runs `tern drain` on the leader, that node transfers leadership to another
+/// node. The drained node also fails its readiness check, so that load balancers stop using it.
 #[test]
 fn a_drained_node_passes_the_leadership_on() {
     reproduce("leave::a_drained_node_passes_the_leadership_on");

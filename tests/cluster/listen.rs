@@ -1,4 +1,4 @@
-//! Tests that a client at any node receives every event of the cluster exactly once.
+//! Checks that a client receives every event exactly once, whichever node it is connected to.
 
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
-//! Tests mistakes of operators: a copied data folder, seeds at wrong addresses, a port range
-//! without a free port, and a well-known cookie. One test kills a node while it joins a cluster.
+//! Tests operator mistakes: a copied data folder, wrong seed addresses, a port range with no free
+//! port, and a publicly known cluster cookie. One test kills a node while it is joining a cluster.
 
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
@@ -16,8 +16,8 @@ use super::{
 
 const DEVICE: &str = "70b3d57ed0001234";
 
-/// Two nodes of a cluster have different regions. The cluster allows different regions, but both
-/// nodes report them as a possible mistake.
+/// Two nodes of one cluster are configured with different LoRaWAN regions. A region mismatch is
+/// allowed, but each node must warn that the mismatch might be a mistake.
 #[test]
 fn a_member_with_another_region_is_told_with_both_names() {
     reproduce("mistakes::a_member_with_another_region_is_told_with_both_names");
@@ -46,8 +46,9 @@ fn a_member_with_another_region_is_told_with_both_names() {
     }
 }
 
-/// If all nodes have the same port offset, a host name without a port is enough to find another
-/// node.
+/// A port offset shifts all of a node's default ports. If a join address has no port, the joining
+/// node uses the default port plus its configured port offset. This test shifts the default ports
+/// of all nodes by the same offset.
 #[test]
 fn a_host_without_a_port_is_found_behind_a_port_offset() {
     reproduce("mistakes::a_host_without_a_port_is_found_behind_a_port_offset");
@@ -66,7 +67,8 @@ fn a_host_without_a_port_is_found_behind_a_port_offset() {
     members_are(&n2, &[1, 2, 3]);
 }
 
-/// Copies the data folder of a stopped node, and prepares a second node with the copy.
+/// Prepares a second node whose data folder is a copy of the data folder of `node`. Stop `node`
+/// before calling this function.
 fn twin_of(node: &Tern, number: u8) -> Tern {
     let twin = prepared(number);
     let copied = Command::new("cp").arg("-a").arg(node.data()).arg(twin.data()).status();
@@ -74,9 +76,10 @@ fn twin_of(node: &Tern, number: u8) -> Tern {
     twin
 }
 
-/// The data folder of a node is copied to another machine and used there. After the cluster has
-/// accepted the node with the copied folder, it refuses the node with the original folder. The node
-/// logs the reason.
+/// A node's data folder is copied to another machine, and a node is started from the copy. The
+/// cluster admits the new node in place of the original node. When the original node boots again,
+/// it learns that the copy has taken its place in the cluster. The original node then archives its
+/// data and exits.
 #[test]
 fn a_copied_folder_is_one_node_in_turn() {
     reproduce("mistakes::a_copied_folder_is_one_node_in_turn");
@@ -95,7 +98,8 @@ fn a_copied_folder_is_one_node_in_turn() {
     n3.spawn();
     assert!(n3.ended(SOON).success(), "{}", n3.log());
     assert!(set_aside(&n3, "removed"), "{}", n3.log());
-    // The copied node is now an ordinary member.
+    // The node that booted from a copy of `n3`'s data folder is now an ordinary member. It must
+    // still be a member after a restart.
     twin.stop();
     twin.start_again();
     for node in [&n1, &n2, &twin] {
@@ -104,8 +108,9 @@ fn a_copied_folder_is_one_node_in_turn() {
     assert_eq!(before, 3);
 }
 
-/// Two nodes run at the same time, one with a data folder and one with a copy of this folder. The
-/// cluster continues to make consistent decisions, and reports that the folder was copied.
+/// Two nodes run at the same time: one from an original data folder, and one from a copy of that
+/// folder. The two processes have the same node identity. The cluster must warn that two processes
+/// share one identity, and the replicated state must remain consistent.
 #[test]
 fn a_copied_folder_runs_twice_at_once() {
     reproduce("mistakes::a_copied_folder_runs_twice_at_once");
@@ -117,7 +122,8 @@ fn a_copied_folder_runs_twice_at_once() {
     twin.spawn();
     let line = "two processes run with one identity (a copied data folder?)";
     let all = || format!("{}{}{}{}", n1.log(), n2.log(), n3.log(), twin.log());
-    // The test makes at least 30 changes, and stops when the log reports the copied folder.
+    // Keep the cluster busy by creating at least 30 applications. Continue the load until some node
+    // logs the warning that two processes share one identity.
     let (since, mut count) = (Instant::now(), 0);
     while count < 30 || !all().contains(line) {
         n1.ok(&["application", "add", &format!("app-{count}")]);
@@ -134,8 +140,10 @@ fn a_copied_folder_runs_twice_at_once() {
     }
 }
 
-/// The test kills a node at different times of its first start. After the last start, the cluster
-/// contains the node exactly once.
+/// A new node tries to join a cluster, but the test kills and restarts it several times. The node
+/// runs a little longer each time, so it is killed at different stages of joining the cluster. The
+/// test then lets the node finish joining. The cluster's member list must contain the node exactly
+/// once.
 #[test]
 fn a_joiner_dies_half_way() {
     reproduce("mistakes::a_joiner_dies_half_way");
@@ -166,8 +174,8 @@ fn a_joiner_dies_half_way() {
     assert_eq!(at_rest(&[n1, n2])[0]["members"].as_array().unwrap().len(), 2);
 }
 
-/// A node whose only seed is its own address becomes a cluster of one node. A node that receives
-/// the command to join itself reports the mistake.
+/// A node whose only seed is its own address forms a single-node cluster. A node whose
+/// `cluster.join` setting points to its own address reports the mistake.
 #[test]
 fn a_node_that_is_its_own_seed() {
     reproduce("mistakes::a_node_that_is_its_own_seed");
@@ -182,8 +190,9 @@ fn a_node_that_is_its_own_seed() {
     assert_eq!(n2.get("/health/ready").map(|(status, _)| status), Some(503));
 }
 
-/// One seed node is down, and the address of another seed node belongs to a different program. The
-/// node waits, reports the missing seed nodes, and becomes a member as soon as possible.
+/// One seed node is down, and another seed address belongs to an unrelated program. The starting
+/// node must log which seed addresses are unreachable, and keep trying to connect. The node must
+/// become a cluster member as soon as a majority of its seed nodes is running.
 #[test]
 fn seeds_that_lead_nowhere() {
     reproduce("mistakes::seeds_that_lead_nowhere");
@@ -203,18 +212,18 @@ fn seeds_that_lead_nowhere() {
         };
         (missed(&n2.peers().to_string()) && missed(&deaf.to_string())).then_some(())
     });
-    // Repeated failed attempts must not fill the node's log.
+    // Repeated connection failures must not flood the node's log output.
     std::thread::sleep(Duration::from_secs(2));
     assert_eq!(n1.get("/health/ready").map(|(status, _)| status), Some(503));
     let lines = n1.log().lines().filter(|line| line.contains("no peer link")).count();
     assert!(lines <= 6, "{lines} lines\n{}", n1.log());
-    // The second seed node starts. Two of the three seed nodes are a majority.
+    // The second seed node starts. Two of the three seed nodes form a majority.
     n2.start_again();
     n1.wait_ready();
     members_are(&n1, &[1, 2]);
 }
 
-/// Runs a node that must fail to start, and returns its log.
+/// Starts a node that is expected to fail during startup, and returns the node's log output.
 fn does_not_start(mut node: Tern) -> String {
     node.spawn();
     let status = node.ended(SOON);
@@ -234,7 +243,7 @@ fn a_port_range_without_a_free_port() {
     n1.set("listen.peers", &format!("127.0.0.1:{base}-{}", base + 1));
     let said = does_not_start(n1);
     assert!(said.contains("port range exhausted") && said.contains(&port.to_string()), "{said}");
-    // The first port of the range is in use, so the node uses a later one that is free.
+    // The first port in the range is in use, so the node picks a later port that is free.
     let port = n2.peers().port();
     let _taken = TcpListener::bind(("127.0.0.1", port)).unwrap();
     n2.set("listen.peers", "127.0.0.1:6369-6379");

@@ -1,7 +1,8 @@
-//! Tests members whose addresses change, like those of containers.
+//! Checks that a cluster keeps working when its members' IP addresses change, as often happens with
+//! containers.
 //!
-//! The nodes use different addresses of the loopback network, but the same port. One node can
-//! therefore get the old address of another node.
+//! The nodes use different loopback addresses but the same port. So if node A takes over node B's
+//! IP address, connections that were meant for B reach A.
 
 use std::net::Ipv4Addr;
 
@@ -11,16 +12,16 @@ use super::{add_device, devices_are, members_are, name, prepared, reproduce};
 
 const DEVICE: &str = "70b3d57ed0001234";
 
-/// Gives a stopped node another address of the loopback network.
+/// Assigns a different loopback address to a stopped node.
 ///
-/// * `host`: the last number of the address.
+/// * `host`: the last octet of the new IP address, `127.0.0.HOST`.
 fn move_to(node: &mut Tern, host: u8) {
     let host = Ipv4Addr::new(127, 0, 0, host);
     node.live_at(host);
     node.set("cluster.address", &format!("{host}:0"));
 }
 
-/// Writes the current addresses of all nodes into the settings of each node.
+/// Sets each node's seed list to the current addresses of all nodes.
 fn set_seeds(nodes: &mut [Tern; 3]) {
     let seeds = nodes.iter().map(|node| node.peers().to_string()).collect::<Vec<_>>().join(",");
     for node in nodes {
@@ -31,7 +32,7 @@ fn set_seeds(nodes: &mut [Tern; 3]) {
 
 /// Starts a cluster of three nodes.
 ///
-/// * `hosts`: the last number of each node's address.
+/// * `hosts`: for each node, the last octet of its loopback IP address.
 fn cluster_at(hosts: [u8; 3]) -> [Tern; 3] {
     let mut nodes = [prepared(1), prepared(2), prepared(3)];
     let [n1, n2, n3] = &mut nodes;
@@ -48,7 +49,7 @@ fn cluster_at(hosts: [u8; 3]) -> [Tern; 3] {
     nodes
 }
 
-/// Waits until all members are connected and know the device.
+/// Waits until all members are connected and each member lists the test device.
 fn are_whole(nodes: &mut [Tern; 3]) {
     nodes.iter_mut().for_each(Tern::wait_ready);
     for node in nodes {
@@ -57,8 +58,9 @@ fn are_whole(nodes: &mut [Tern; 3]) {
     }
 }
 
-/// All nodes get new addresses, and their settings contain these addresses. A node of another
-/// cluster with the same cookie gets one of the old addresses.
+/// All nodes move to new IP addresses, and their seed lists are updated to match. A node from a
+/// different cluster takes over one member's previous address. Both clusters use the same shared
+/// secret (the cluster cookie).
 #[test]
 fn all_members_move_and_a_stranger_takes_an_old_address() {
     reproduce("moved::all_members_move_and_a_stranger_takes_an_old_address");
@@ -77,8 +79,8 @@ fn all_members_move_and_a_stranger_takes_an_old_address() {
     members_are(&stranger, &[9]);
 }
 
-/// Two nodes exchange their addresses, and no settings name the new addresses. The third node finds
-/// both nodes and informs them.
+/// Two nodes swap IP addresses, and no node's seed list is updated. The two nodes can reconnect
+/// only if the third node discovers their new addresses and passes them on.
 #[test]
 fn two_members_swap_their_addresses() {
     reproduce("moved::two_members_swap_their_addresses");
@@ -92,8 +94,9 @@ fn two_members_swap_their_addresses() {
     are_whole(&mut nodes);
 }
 
-/// Two nodes move one after the other while the third node is stopped. The third node then starts
-/// with the old addresses in its log and its settings.
+/// While the third node is stopped, the other two nodes change their IP addresses, one after the
+/// other. The third node then boots. Its Raft log and its settings contain only the old addresses
+/// of the other two nodes.
 #[test]
 fn two_members_move_while_the_third_is_off() {
     reproduce("moved::two_members_move_while_the_third_is_off");
@@ -104,7 +107,7 @@ fn two_members_move_while_the_third_is_off() {
         node.stop();
         move_to(node, host);
         node.spawn();
-        // The two nodes are a majority only if they find each other.
+        // The two running nodes can form a majority only if they find each other.
         node.wait_ready();
     }
     n3.spawn();

@@ -1,9 +1,10 @@
-//! Tests three nodes on a network with many kinds of faults. A load balancer sends each datagram to
-//! a different node. The first PUSH_DATA goes to the first node, the next to the second, and a
-//! PULL_DATA to the third.
+//! Tests a three-node cluster under many kinds of network faults. A load balancer spreads the
+//! gateway's datagrams across the nodes. For example, two PUSH_DATA datagrams and a PULL_DATA can
+//! each go to a different node.
 //!
-//! Whatever fails, each uplink is delivered exactly once, and each confirmed uplink is answered.
-//! Without root and network namespaces, the test only prints that it was skipped.
+//! The test expects that, under every fault, each uplink is delivered exactly once and each
+//! confirmed uplink is acknowledged. If root privileges or network namespaces are unavailable, the
+//! test only prints that it was skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -21,12 +22,15 @@ use tests::{Tern, eventually};
 
 use super::{COOKIE, SOON, reproduce};
 
-/// The load of the test. A device sends every few seconds, so that its receive windows are over
-/// before it sends again. All answers go through one gateway with one radio. An answer in RX2 at
-/// SF12 would occupy this radio for more than a second. While the radio is busy, answers to other
-/// devices miss RX1, and must also be sent in RX2. RX2 therefore uses SF7, so that an answer
-/// occupies the radio only briefly. Two confirmed uplinks are 450 ms apart, so the RX2 of one does
-/// not overlap the RX1 of the other.
+/// The traffic that the test generates. Each device waits a few seconds between uplinks, so that
+/// its receive windows close before the next uplink. All downlinks go through one gateway with one
+/// radio. An RX2 downlink at SF12 would occupy the gateway's radio for more than a second. A busy
+/// radio makes other downlinks miss RX1 and fall back to RX2. At SF12, each RX2 downlink would
+/// block the radio long enough to push more downlinks into RX2, so the congestion would never
+/// clear. To keep each transmission short, the test sets RX2 to SF7. If two uplinks are one second
+/// apart, the first uplink's RX2 coincides with the second uplink's RX1, so their downlinks could
+/// collide. Confirmed uplinks are therefore sent every 450 ms, an interval that does not divide
+/// evenly into one second.
 const TRAFFIC: TrafficConfig = TrafficConfig {
     devices: 64,
     joiners: 0,
@@ -35,41 +39,44 @@ const TRAFFIC: TrafficConfig = TrafficConfig {
     join_each: 1_000_000,
     rx2_dr: 5,
 };
-/// Duration of each fault. A fault lasts longer than [`SETTLE`], and longer than the time between
-/// two uplinks of a device. An uplink that is delayed during the whole fault arrives after the
-/// device's next uplink, and is therefore refused.
+/// Duration of each fault. This must be longer than the cluster's failover time ([`SETTLE`]). The
+/// fault duration must also exceed the interval between two uplinks from the same device. If a
+/// fault delays an uplink for that long, the device's next uplink reaches the server first. The
+/// server then rejects the older uplink.
 const FAULT: Duration = Duration::from_secs(6);
 /// Pause between the end of a fault and the next fault.
 const QUIET: Duration = Duration::from_secs(5);
-/// Longest time until the other nodes continue after a fault begins: one election and two
-/// deduplication windows.
+/// Maximum failover time after a fault begins. This is enough time for one leader election plus two
+/// uplink deduplication windows.
 const SETTLE: Duration = Duration::from_millis(2_500);
-/// Longest time until links between nodes work again after a fault: the longest pause between two
-/// connection attempts, plus the time for a handshake.
+/// Maximum time for the nodes to reconnect after a fault ends. Reconnecting takes at most the
+/// longest retry delay plus one handshake.
 const MENDED: Duration = Duration::from_millis(1_500);
-/// Time in which an uplink must be answered, in RX1 or RX2.
+/// The time from an uplink until both of its receive windows (RX1 and RX2) have passed.
 const WINDOWS: Duration = Duration::from_secs(2);
-/// A node can lose the uplinks that it received within this time before a fault.
+/// The time that a node is given to safely store an uplink after receiving it. If the node suffers
+/// a fault during this period, the test tolerates losing the uplink.
 const IN_FLIGHT: Duration = Duration::from_millis(500);
 
-/// Name of the fault in which the leader's messages do not reach one follower. The third node can
-/// still send messages to this follower. The follower remains the home node of its devices, so no
-/// other node answers these devices. This fault may prevent answers, but not the delivery of
-/// uplinks.
+/// The name of the fault that drops all messages from the leader to a single follower. Messages
+/// between the two followers are not affected. The follower that cannot hear the leader is still
+/// the home node of its devices, so it remains responsible for their downlinks. No other node steps
+/// in to send downlinks to those devices. During this fault, the test tolerates missing
+/// acknowledgements, but every uplink must be delivered.
 const ONE_WAY: &str = "what the leader says to one follower disappears";
 
-/// A fault, the affected node, and the times of the fault.
+/// A record of an injected fault: its name, the affected node and its timing.
 #[derive(Debug)]
 struct Struck {
     name: &'static str,
     node: Option<usize>,
     from: Instant,
     until: Instant,
-    /// When all three nodes were ready after the fault.
+    /// The time at which all three nodes were ready again after the fault.
     whole: Instant,
 }
 
-/// The nodes of the test, with their relays and the load balancer.
+/// The nodes of the test, with their TCP proxies (`Relay`) and the load balancer.
 struct Site<'a> {
     network: &'a Network,
     nodes: Vec<Tern>,
@@ -115,7 +122,7 @@ impl<'a> Site<'a> {
         site
     }
 
-    /// Waits until all nodes vote, are connected to each other, and are ready.
+    /// Waits until all nodes are voters, connected to each other, and ready.
     fn is_whole(&self) {
         eventually("three nodes that are whole", SOON, || {
             let whole = |node: &Tern| {
@@ -139,7 +146,8 @@ impl<'a> Site<'a> {
         })
     }
 
-    /// Causes a fault, ends it after [`FAULT`], and waits until all nodes are ready again.
+    /// Injects a fault, keeps it active for a fixed time ([`FAULT`]), and then waits until all
+    /// nodes are ready again.
     fn strike(
         &mut self,
         name: &'static str,
@@ -167,7 +175,7 @@ fn host(node: usize) -> u8 {
     u8::try_from(node + 1).unwrap()
 }
 
-/// Causes all kinds of faults, one after the other.
+/// Injects each kind of fault in turn.
 fn strike_all(site: &mut Site<'_>) {
     let (leader, one, _) = site.roles();
     site.strike(
@@ -203,8 +211,8 @@ fn strike_all(site: &mut Site<'_>) {
             site.weather(Weather::default());
         },
     );
-    // The relay blocks only the connections that other nodes open to this node. The connections
-    // that this node opens to other nodes still work, so its heartbeats arrive.
+    // The TCP proxy in front of a node blocks only that node's incoming connections. The node's
+    // outgoing connections keep working, so its heartbeats reach the other nodes.
     let held = Weather { blackhole: true, ..Weather::default() };
     let (leader, follower, _) = site.roles();
     site.strike(
@@ -254,7 +262,7 @@ fn delivered(node: &Tern) -> BTreeMap<(String, u64), usize> {
     }
 }
 
-/// Returns the `tmst` of each uplink that got an acknowledgement.
+/// Returns the `tmst` of each uplink that was acknowledged.
 fn answered(ledger: &Ledger) -> BTreeSet<u32> {
     let mut answered = BTreeSet::new();
     for down in &ledger.downs {
@@ -271,12 +279,15 @@ fn answered(ledger: &Ledger) -> BTreeSet<u32> {
     answered
 }
 
-/// Returns two flags: whether a fault explains a lost uplink, and whether it explains a missing
-/// answer.
+/// Decides which failures the test tolerates for an uplink, given the injected faults. Returns two
+/// flags: whether the test tolerates losing the uplink, and whether the test tolerates a missing
+/// acknowledgement.
 ///
-/// An uplink can be lost if it arrived at a node during a fault of that node. The answer to an
-/// uplink also depends on the leader and the home node. The answer can therefore be missing if a
-/// fault begins or ends at any node.
+/// An uplink is allowed to be lost if the node that received it was affected by a fault at the
+/// time. Acknowledging an uplink involves up to three nodes: the receiving node, the leader, and
+/// the node responsible for the device. A fault on any node can therefore prevent an
+/// acknowledgement. The test tolerates missing acknowledgements near the beginning and the end of
+/// each fault.
 fn excused(struck: &[Struck], Forwarded { at, node }: Forwarded) -> (bool, bool) {
     let within = |from: Instant, until: Instant| at + IN_FLIGHT > from && at < until;
     let lost = |one: &Struck| one.node == Some(node) && within(one.from, one.whole);
@@ -289,8 +300,8 @@ fn excused(struck: &[Struck], Forwarded { at, node }: Forwarded) -> (bool, bool)
     (lost, lost || struck.iter().any(late))
 }
 
-/// The number of confirmed uplinks, and how many of them were answered. The uplinks are grouped by
-/// the fault, and by the time since the fault began, in steps of half a second.
+/// Counts of confirmed uplinks: how many were sent, and how many were acknowledged. The map has one
+/// entry for each half second of each fault.
 type Table = BTreeMap<(usize, u128), (usize, usize)>;
 
 fn print(site: &Site<'_>, table: &Table) {
@@ -301,7 +312,7 @@ fn print(site: &Site<'_>, table: &Table) {
     }
 }
 
-/// Returns each node's metrics about refusals.
+/// Returns each node's metrics for rejected uplinks and failed proposals.
 fn refusals(site: &Site<'_>) -> String {
     let of = |node: &Tern| {
         let metrics = node.get("/metrics").map(|(_, text)| text).unwrap_or_default();
@@ -313,7 +324,7 @@ fn refusals(site: &Site<'_>) -> String {
     nodes.map(|(node, one)| format!("n{}:\n{}", node + 1, of(one))).collect()
 }
 
-/// * `ended`: when the test stopped waiting for answers to the uplinks.
+/// * `ended`: the time at which the test stopped waiting for acknowledgements.
 fn check(site: &Site<'_>, ledger: &Ledger, ended: Instant) {
     let forwarded = site.balancer.uplinks();
     let logs: Vec<_> = site.nodes.iter().map(delivered).collect();
@@ -368,7 +379,8 @@ fn whatever_breaks_uplinks_are_delivered_once_and_answered() {
     let network = match Network::build(3) {
         Ok(network) => network,
         Err(why) => {
-            // Write directly to standard error, because the output of a passing test is hidden.
+            // Use `stderr()` instead of `eprintln!`, because the test harness captures the macro's
+            // output and hides it if the test passes.
             let _ = writeln!(
                 std::io::stderr(),
                 "SKIPPED, nothing proven: three nodes on a network that breaks ({why})"
@@ -376,7 +388,8 @@ fn whatever_breaks_uplinks_are_delivered_once_and_answered() {
             return;
         }
     };
-    // The test needs its own thread, because a thread cannot leave a network namespace.
+    // The test thread enters a network namespace and cannot leave it again, so run the test in a
+    // separate thread.
     let living = || {
         network.enter();
         let mut site = Site::start(&network);

@@ -1,4 +1,4 @@
-//! Tests that an absent member does not fill the logs of the other members.
+//! Tests that the remaining nodes do not flood their log output while a cluster member is down.
 
 use std::time::Duration;
 
@@ -6,24 +6,26 @@ use tests::{Tern, eventually};
 
 use super::{SOON, members_are, name, prepared, reproduce};
 
-/// A silent member counts as down after this time.
+/// A member that does not respond for this long is considered down.
 const TICKTIME: &str = "2s";
-/// Time after which the other nodes have logged everything about a killed member.
+/// How long the test waits after killing a member, so that the surviving nodes can finish printing
+/// their messages about the failure.
 const ALL_SAID: Duration = Duration::from_secs(6);
-/// How long the test checks that the other nodes log nothing more. A regularly repeated log line
-/// would appear within a few seconds.
+/// How long the test watches the surviving nodes to check that they log nothing more. A few seconds
+/// are enough to catch a node that keeps repeating a log message.
 const SILENCE: Duration = Duration::from_secs(5);
-/// Maximum number of log lines on each other node. The lines report the absence, the election, the
-/// status, a broken handshake and the return.
+/// Maximum number of lines that each surviving node is allowed to log while a member goes down and
+/// comes back. A node is expected to log five events: the member's failure, a leader election, its
+/// own status change, a failed handshake, and the member's return.
 const LINES_MAX: usize = 6;
 
 fn lines(node: &Tern) -> Vec<String> {
     node.log().lines().map(str::to_owned).collect()
 }
 
-/// Kills the leader, because its absence causes the most log lines. The length of the absence does
-/// not matter, because nothing is logged after the first seconds. The crate `host` tests the pauses
-/// between repeated log lines.
+/// The test kills the leader, because losing the leader produces the most log lines. The surviving
+/// nodes log everything about an outage in its first few seconds, so the test keeps the outage
+/// short. The intervals between repeated log messages are tested in the crate `host`.
 #[test]
 fn a_member_that_is_away_is_a_handful_of_lines() {
     reproduce("quiet::a_member_that_is_away_is_a_handful_of_lines");

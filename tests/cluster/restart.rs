@@ -1,4 +1,4 @@
-//! Tests members of a cluster that stop, die, change their address, and return.
+//! Tests that nodes rejoin their cluster after a clean shutdown, a crash or a change of address.
 
 use serde_json::Value;
 use tests::{Tern, eventually};
@@ -7,7 +7,7 @@ use super::{SOON, add_device, cluster_of, devices_are, members_are, name, reprod
 
 const DEVICE: &str = "70b3d57ed0001234";
 
-/// A killed member returns to the cluster and catches up with the log.
+/// A member that is killed and restarted rejoins the cluster and catches up with the Raft log.
 #[test]
 fn member_restart_rejoins() {
     reproduce("restart::member_restart_rejoins");
@@ -23,7 +23,8 @@ fn member_restart_rejoins() {
     devices_are(&n2, &[DEVICE]);
 }
 
-/// A member can return with a different name and port, because its key is its identity.
+/// A member can rejoin with a different name and port, because the cluster identifies members by
+/// their keys.
 #[test]
 fn rename_and_readdress() {
     reproduce("restart::rename_and_readdress");
@@ -73,7 +74,7 @@ fn full_cluster_seq_restart_reverse() {
     add_device(&nodes[0], DEVICE);
     nodes.iter_mut().for_each(Tern::stop);
     let [n1, n2, n3] = &mut nodes;
-    // The nodes can start in any order. Any two of the three nodes can make decisions.
+    // The nodes can start in any order. Any two of the three nodes form a quorum.
     n3.spawn();
     eventually("it answers", SOON, || n3.get("/health/live").filter(|(status, _)| *status == 200));
     assert_eq!(n3.get("/health/ready").unwrap().0, 503, "one of three decides nothing");

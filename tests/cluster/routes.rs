@@ -1,6 +1,7 @@
 //! Tests that a message reaches its subscribers on all nodes, and that the route tables agree.
 //!
-//! `TERN_ROUNDS` sets the number of rounds of the tests that repeat a race.
+//! The environment variable `TERN_ROUNDS` sets the number of rounds in the tests for race
+//! conditions.
 
 use std::time::Instant;
 
@@ -28,7 +29,8 @@ impl Brokers {
         let nodes = joined(nodes);
         let made = nodes[0].json(&["mqtt-user", "add", "all", "--all", "--publish"]);
         let brokers = Self { nodes, password: made["password"].as_str().unwrap().to_owned() };
-        // A read returns only after its node has applied the log.
+        // A read on each node waits until that node has applied the Raft log entry that created the
+        // account.
         brokers.nodes.iter().for_each(|node| drop(node.ok(&["mqtt-user", "get", "all"])));
         brokers.agree_on(0);
         brokers
@@ -38,7 +40,8 @@ impl Brokers {
         ClientConfig::new(Version::V5, name).account("all", &self.password)
     }
 
-    /// Connects a client to the node with this index, counted round the cluster.
+    /// Connects a client to one of the three nodes. The node index wraps around, so 3 means the
+    /// first node.
     pub(super) fn at(&self, node: usize, config: &ClientConfig) -> Talker {
         Talker::connect(self.nodes[node % 3].mqtt(), config)
     }
@@ -47,7 +50,8 @@ impl Brokers {
         self.at(node, &self.config(name))
     }
 
-    /// Waits until all nodes have the same table, with this number of routes.
+    /// Waits until all nodes have the same MQTT subscription routes, and the number of routes
+    /// equals `routes`.
     pub(super) fn agree_on(&self, routes: usize) {
         let wanted = serde_json::json!({"routeCount": routes, "differences": [], "unanswered": []});
         for node in &self.nodes {
@@ -69,7 +73,7 @@ fn all_heard(clients: &mut [Talker; 3]) -> [String; 3] {
     })
 }
 
-/// The example of the page "Clustering" in the documentation of EMQ X 2.
+/// Reproduces the example from the "Clustering" page of the EMQ X 2 documentation.
 #[test]
 fn seed_topic_example() {
     let brokers = Brokers::start();
@@ -91,8 +95,8 @@ fn seed_topic_example() {
     assert_eq!(all_heard(&mut clients), ["x", "x", "x"], "once, however many filters match");
 }
 
-/// Steps and deliveries as in `t_cluster_routing` (repository emqx/emqx, commit 04fc2ef7,
-/// `apps/emqx/test/emqx_routing_SUITE.erl`).
+/// The steps and the expected deliveries come from the EMQX test `t_cluster_routing` (repository
+/// emqx/emqx, commit 04fc2ef7, `apps/emqx/test/emqx_routing_SUITE.erl`).
 #[test]
 fn cluster_routing_24_steps() {
     let brokers = Brokers::start();
@@ -143,7 +147,7 @@ fn race_subscriptions(brokers: &Brokers) {
     }
 }
 
-/// 400 clients change their subscriptions to 250 topics, eight times each.
+/// Each of 400 clients makes eight subscription changes, spread over 250 topics.
 #[test]
 fn concurrent_routing_updates() {
     let brokers = &Brokers::start();
@@ -171,8 +175,9 @@ fn concurrent_routing_updates() {
     assert_eq!(brokers.nodes[1].ok(&["routes"]), "");
 }
 
-/// 300 clients change their subscriptions, while each node in turn is killed in the middle of a
-/// stream of its own messages. The clients of the other nodes get every acknowledged message.
+/// The test kills each node in turn while 300 clients change their subscriptions. The test kills
+/// each node while a client is publishing a stream of messages through that node. The clients of
+/// the surviving nodes must receive every acknowledged message.
 #[test]
 fn nodes_die_under_changing_subscriptions() {
     let mut brokers = Brokers::start();
@@ -224,7 +229,9 @@ fn nodes_die_under_changing_subscriptions() {
     }
 }
 
-/// A retained message passes the log, and a plain one does not. They still keep their order.
+/// A retained message is replicated through the Raft log, whereas a non-retained message bypasses
+/// the log. Messages must arrive in the order in which they were published, whether or not they are
+/// retained.
 #[test]
 fn retained_cluster() {
     let mut brokers = Brokers::start();

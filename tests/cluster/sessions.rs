@@ -14,7 +14,7 @@ fn numbers(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("{number:03}")).collect()
 }
 
-/// Waits for the end of a connection, and returns its reason as text.
+/// Waits until the client's connection closes, and returns the reason as text.
 fn end_of(talker: &mut Talker) -> String {
     talker.until(|_| false);
     format!("{:?}", talker.closed)
@@ -131,7 +131,8 @@ fn evacuation_drain() {
     assert!(!app.catch_up());
     assert_eq!(brokers.nodes[0].get("/health/ready").unwrap().0, 503);
     brokers.agree_on(0);
-    // The drained node may still be handing its leadership over.
+    // Retry, because `tern drain` might have triggered a transfer of Raft leadership that has not
+    // finished yet.
     eventually("a message is accepted", SOON, || {
         brokers.client(2, "writer").publish("work", "meanwhile", AtLeastOnce)
     });

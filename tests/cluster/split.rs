@@ -1,7 +1,7 @@
-//! Tests a node that loses the majority, and how the cluster becomes whole again.
+//! Tests how a node behaves when it cannot reach a quorum, and how the cluster recovers afterwards.
 //!
-//! The other nodes are suspended with SIGSTOP. For the remaining node, that looks like a broken
-//! network: the connections stay open, but nothing comes.
+//! The tests isolate a node by suspending the other nodes with SIGSTOP. The remaining node
+//! experiences this as a network partition: its connections stay open, but no data arrives.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -20,7 +20,7 @@ const GATEWAY: &str = "0016c001ff10a235";
 const DEVICE: &str = "70b3d57ed0001234";
 const APP_KEY: &str = "00112233445566778899aabbccddeeff";
 
-/// Prepares three nodes that count a silent member as down after one second.
+/// Prepares three nodes with a failure detection timeout of one second.
 fn quick(more: &[(&str, &str)]) -> [Tern; 3] {
     [1, 2, 3].map(|number| {
         let mut node = prepared(number);
@@ -30,12 +30,12 @@ fn quick(more: &[(&str, &str)]) -> [Tern; 3] {
     })
 }
 
-/// A device with a gateway that knows only the first node.
+/// A simulated device and its gateway. The gateway is connected only to the first node.
 struct Meadow {
     site: Site,
     device: DevEui,
     sent: u8,
-    /// The payloads of the uplinks that the device knows to be acknowledged.
+    /// The payloads of the uplinks for which the device has received an acknowledgement.
     acknowledged: Vec<Vec<u8>>,
 }
 
@@ -59,15 +59,16 @@ impl Meadow {
         is_acknowledged
     }
 
-    /// Sends uplinks until the first node has got the device's downlink numbers. They follow a
-    /// device after eight uplinks that no gateway of their former node has heard.
+    /// Sends ten uplinks through node 1, so that node 1 becomes responsible for the device. The
+    /// cluster then reserves the device's downlink frame counters for node 1. Responsibility for a
+    /// device moves to another node only after the current node has missed eight uplinks in a row.
     fn settle(&mut self) {
         for _ in 0..10 {
             assert!(self.send());
         }
     }
 
-    /// Checks that the event log has every acknowledged uplink once.
+    /// Checks that the event log contains every acknowledged uplink exactly once.
     fn all_logged(&self, node: &Tern) {
         eventually("all uplinks in the event log", SOON, || {
             let log = node.ok(&["events", "--after", "0", "--limit", "1000", "--json"]);
@@ -92,8 +93,10 @@ fn status_of(node: &Tern, number: u8) -> Option<String> {
     one["status"].as_str().map(str::to_owned)
 }
 
-/// Without a majority, a node acknowledges its devices and refuses every change. All answers say
-/// the same. The node continues after a restart, and the cluster gets every uplink.
+/// A node that has lost its quorum rejects all API writes, but it continues to acknowledge its
+/// devices' uplinks. The API, the health check and the command line all report the lost quorum. The
+/// isolated node continues to acknowledge uplinks even after a restart. When the quorum returns,
+/// the cluster commits every acknowledged uplink.
 #[test]
 fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
     reproduce("split::a_node_without_a_majority_serves_its_devices_and_changes_nothing");
@@ -137,8 +140,9 @@ fn a_node_without_a_majority_serves_its_devices_and_changes_nothing() {
     assert!(events.into_iter().any(|one| one == "healing" || one == "up"), "{feed}");
 }
 
-/// The other nodes are lost for good. The uplinks that the last node has acknowledged become events
-/// in the cluster that an operator makes of it.
+/// Two of the three nodes are lost permanently. An operator creates a new cluster from the
+/// surviving node's data. Every uplink that the surviving node has acknowledged must appear as an
+/// event in the recovered cluster.
 #[test]
 fn a_recovered_node_keeps_what_it_has_acknowledged() {
     reproduce("split::a_recovered_node_keeps_what_it_has_acknowledged");
@@ -154,8 +158,10 @@ fn a_recovered_node_keeps_what_it_has_acknowledged() {
     meadow.all_logged(&nodes[0]);
 }
 
-/// An operator changes `autoclean` while the cluster runs. A member that stays away is cleaned, and
-/// returns by itself.
+/// An operator changes the `autoclean` timeout on a running cluster. The `autoclean` timeout is how
+/// long the cluster waits for an unreachable member. After the timeout expires, the cluster stops
+/// waiting for the member and changes the member's status to `cleaned`. When that member restarts,
+/// it rejoins without operator action.
 #[test]
 fn autoclean_runtime() {
     reproduce("split::autoclean_runtime");
@@ -174,8 +180,10 @@ fn autoclean_runtime() {
     members_are(&nodes[2], &[1, 2, 3]);
 }
 
-/// Of two nodes and a witness, one of the two can fail. The witness serves nobody, and does not
-/// lead for long.
+/// A cluster of two regular nodes and a witness (a node that only votes) survives the failure of
+/// one regular node. A witness takes part in Raft, but does not handle traffic from gateways or
+/// clients. If the vote-only witness node is elected leader, it soon transfers the leadership to a
+/// regular node.
 #[test]
 fn netsplit_two_nodes_with_a_witness() {
     reproduce("split::netsplit_two_nodes_with_a_witness");
@@ -201,7 +209,9 @@ fn netsplit_two_nodes_with_a_witness() {
     });
 }
 
-/// In the mode `reboot`, the member that was cut off starts its services anew. The others do not.
+/// With `cluster.autoheal_mode = reboot`, a member restarts its internal services when it comes
+/// back from a network partition. The member's process keeps running. The members on the majority
+/// side of the network partition do not reboot.
 #[test]
 fn autoheal_reboot_mode() {
     reproduce("split::autoheal_reboot_mode");
@@ -226,8 +236,9 @@ fn autoheal_reboot_mode() {
     assert!(nodes[2].log().contains("starts its services anew"), "{}", nodes[2].log());
 }
 
-/// With `minority.events = provisional`, the clients of a node without a majority see its uplinks
-/// at once. Later, one more event confirms each of them.
+/// With `minority.events = provisional`, a node without a quorum publishes each uplink over MQTT
+/// immediately, and marks the event as provisional. When the quorum returns and the cluster commits
+/// the uplink, exactly one `confirmed` event follows.
 #[test]
 fn provisional_events_are_confirmed_once() {
     reproduce("split::provisional_events_are_confirmed_once");

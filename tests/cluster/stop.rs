@@ -1,4 +1,4 @@
-//! Tests the stop of nodes while gateways and clients use them.
+//! Tests shutting down nodes while gateways and clients are using them.
 
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
@@ -34,7 +34,7 @@ impl Gateway {
         Self { socket, eui: GATEWAY.parse().unwrap() }
     }
 
-    /// Sends the first uplink of a device, and waits until the node has acknowledged the frame.
+    /// Sends the first uplink of a device, and waits for the node's PUSH_ACK.
     fn push(&self, node: &Tern, device: u32) {
         let frame = traffic::data(device, 0, false);
         let datagram = traffic::push(self.eui, 7, 1_000_000 * device, frame);
@@ -51,8 +51,8 @@ impl Gateway {
     }
 }
 
-/// A node is told to stop before the deduplication window of an acknowledged frame has ended. The
-/// log still decides this frame.
+/// The test shuts a node down after the node has sent the PUSH_ACK for an uplink, but before the
+/// deduplication window has closed. The uplink must be committed despite the shutdown.
 #[test]
 fn a_stop_loses_no_acknowledged_frame() {
     reproduce("stop::a_stop_loses_no_acknowledged_frame");
@@ -71,8 +71,8 @@ fn a_stop_loses_no_acknowledged_frame() {
     assert_eq!(events.lines().filter(|line| line.contains("/event/up")).count(), 3, "{events}");
 }
 
-/// Before its stop, a node serves its gateway until the gateway has switched to another node. The
-/// MQTT clients switch to another node immediately.
+/// A node that is shutting down keeps serving its gateway until the gateway has switched to another
+/// node. The MQTT clients switch to another node immediately.
 #[test]
 fn gateways_and_clients_turn_to_another_node_before_a_stop() {
     reproduce("stop::gateways_and_clients_turn_to_another_node_before_a_stop");
@@ -81,7 +81,9 @@ fn gateways_and_clients_turn_to_another_node_before_a_stop() {
     let client = ClientConfig::new(Mqtt::V5, "auditor").account("auditor", &account.password);
     let brokers = vec![n1.mqtt(), n2.mqtt()];
     let subscriber = Subscriber::roaming(brokers, client.persistent(60), &account.topic, drop);
-    // The gateway has used both nodes, so the first node knows that the gateway can switch.
+    // The gateway sends a PULL_DATA to the second node and then to the first. The first node now
+    // knows that the gateway can also reach the second node. When node `n1` shuts down, it
+    // therefore waits for the gateway to fail over to `n2`.
     let gateway = Gateway::new();
     gateway.pull(&n2);
     eventually("the first node knows of the gateway", SOON, || {
@@ -105,7 +107,7 @@ fn gateways_and_clients_turn_to_another_node_before_a_stop() {
     assert_eq!(ended.code(), Some(0), "{}", n1.log());
 }
 
-/// An operator can end a drain.
+/// An operator can cancel the draining of a node.
 #[test]
 fn a_drained_node_serves_again_when_its_operator_says_so() {
     reproduce("stop::a_drained_node_serves_again_when_its_operator_says_so");

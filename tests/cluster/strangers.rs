@@ -1,6 +1,7 @@
-//! Tests unknown clients that connect to the port for other nodes. A client without the cookie does
-//! not receive a single byte, however often it tries. A client with the cookie can send invalid
-//! requests, which the node refuses without harm.
+//! Tests how a node handles unknown clients on its peer port. The node never sends a single byte to
+//! a client that does not know the cluster cookie (the shared secret), even after many attempts. If
+//! a client knows the cluster cookie but sends invalid requests, the node rejects the requests and
+//! keeps working.
 
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
@@ -17,24 +18,27 @@ use super::wire::{answer_to, at_rest, behind};
 use super::{COOKIE, SOON, members_are, prepared, refused, reproduce};
 use crate::hostile::{open_files, resident_kib};
 
-/// The server's time limit for a handshake, with a margin for a busy machine.
+/// The server's handshake timeout, plus a margin for a busy machine.
 const GREETING_MAX: Duration = Duration::from_millis(4_500);
-/// Number of invalid handshakes per second, and the duration of this flood.
+/// The rate, per second, at which the test floods a node with invalid handshakes. The test keeps up
+/// this rate for `FLOOD_FOR`.
 const FLOOD_RATE: u32 = 1_000;
 const FLOOD_FOR: Duration = Duration::from_secs(3);
-/// Limit on the simultaneous unfinished handshakes of a node (`src/host/peer/door.rs`).
+/// Maximum number of handshakes that a node allows to be in progress at a time
+/// (`src/host/peer/door.rs`).
 const HANDSHAKES_MAX: usize = 32;
 /// Number of threads that send invalid handshakes.
 const HANDS: u8 = 4;
-/// Limits on the memory and open files that a flood of three thousand unknown clients can add to a
-/// node.
+/// Resource limits for a node that is flooded with 3,000 connections. The flood must not increase
+/// the node's memory usage or open file count by more than these limits.
 const FLOOD_KIB_MAX: u64 = 16 * 1_024;
 const FLOOD_FILES_MAX: usize = 100;
-/// Limit on the bytes that unknown clients can add to the node's log.
+/// Maximum amount of log output, in bytes, that unauthenticated connections are allowed to cause in
+/// one test.
 const PRINTED_MAX: usize = 8 * 1_024;
 
-/// Returns invalid first messages of a connection. Each entry contains a name, the bytes, and
-/// whether the server must wait for more bytes.
+/// Returns invalid messages to send at the beginning of a connection. Each test case is a tuple
+/// `(name, data, waits)`. `waits` is `true` if the server should keep waiting for more data.
 fn first_words() -> Vec<(&'static str, Vec<u8>, bool)> {
     let noise = |length: usize| vec![0xA7; length];
     let wrong = {
@@ -107,7 +111,7 @@ fn stranger(from: u8, to: SocketAddr) -> Option<TcpStream> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).ok()?;
     socket.bind(&SocketAddr::from(([127, 0, 0, 10 + from], 0)).into()).ok()?;
     socket.connect_timeout(&to.into(), SOON).ok()?;
-    // When the stream is dropped, the connection is reset, so that no connection stays open.
+    // Dropping the stream resets the connection, so that no socket lingers.
     socket.set_linger(Some(Duration::ZERO)).ok()?;
     Some(TcpStream::from(socket))
 }
@@ -200,7 +204,8 @@ fn a_thousand_bad_handshakes_a_second_are_borne() {
     );
     assert_eq!(r1.count(), links, "the genuine node has stayed connected");
     assert!(knocks > u64::from(FLOOD_RATE), "hardly a flood: {knocks}");
-    // New event rows prove that the two nodes were connected, because neither can decide alone.
+    // In a two-node cluster, nothing can be committed unless the two nodes can communicate. Check
+    // that the cluster kept committing events during the connection flood.
     assert!(decided > 20, "{decided} rows");
     assert!(files_most <= files + FLOOD_FILES_MAX, "{files} files, {files_most} at most");
     assert!(kib_most <= kib + FLOOD_KIB_MAX, "{kib} KiB, {kib_most} at most");
@@ -210,7 +215,7 @@ fn a_thousand_bad_handshakes_a_second_are_borne() {
     eventually("its files are closed", SOON, || (open_files(n1) <= files + 5).then_some(()));
 }
 
-/// Checks that the event logs of all nodes contain all sent uplinks.
+/// Checks that every uplink that was sent is in the event log of every node.
 fn all_is_decided(nodes: &[Tern], traffic: Traffic) {
     let sent = traffic.finish().sent.len() as u64;
     let pictures = at_rest(nodes);
@@ -219,7 +224,7 @@ fn all_is_decided(nodes: &[Tern], traffic: Traffic) {
     assert!(rows >= sent, "{rows} rows of {sent} uplinks");
 }
 
-/// Keeps 60 idle connections to a node open, and replaces each closed connection at once.
+/// Maintains 60 idle connections to a node, and immediately replaces any connection that is closed.
 fn sit(to: SocketAddr, stop: &AtomicBool) {
     let mut seats: Vec<(Instant, TcpStream)> = Vec::new();
     while !stop.load(Ordering::Acquire) {
@@ -236,8 +241,9 @@ fn sit(to: SocketAddr, stop: &AtomicBool) {
     }
 }
 
-/// Unknown clients open all free connections but send nothing. Nodes of the cluster must still be
-/// able to connect.
+/// A node limits the number of handshakes in progress. In this test, unauthenticated clients reach
+/// that limit by opening connections and sending nothing. The idle connections must not prevent
+/// another cluster member from connecting.
 #[test]
 fn silent_strangers_keep_no_node_out() {
     reproduce("strangers::silent_strangers_keep_no_node_out");
@@ -268,12 +274,12 @@ fn silent_strangers_keep_no_node_out() {
     });
 }
 
-/// Returns CBOR data with nested lists that never end.
+/// Returns deeply nested CBOR arrays whose innermost item is missing.
 fn deep(depth: usize) -> Vec<u8> {
     vec![0x81; depth]
 }
 
-/// Returns the bodies of invalid requests.
+/// Returns malformed peer requests, each as a description and the bytes of the request body.
 fn strange_questions() -> Vec<(&'static str, Vec<u8>)> {
     let claim = |head: u8, length: u32| [&[head], &length.to_be_bytes()[..]].concat();
     vec![
@@ -309,15 +315,16 @@ fn what_makes_no_sense_inside_is_refused_and_survived() {
         assert!(welcome, "{text}");
         insider
     };
-    // If the first message is not a greeting, the node closes the connection without an answer.
+    // If the first message is not a valid greeting (`Hello`), the node closes the connection
+    // without responding.
     let long = Hello { name: "n".repeat(600), ..Hello::default() }.encode();
     for words in [vec![], vec![0x80], vec![0x8B], deep(60_000), long, b"hello".to_vec()] {
         let mut insider = Insider::knock(node.peers(), &key);
         insider.say(&words);
         assert_eq!(insider.hear(), None, "{} bytes", words.len());
     }
-    // The test sends several invalid requests over one connection. The node refuses each request
-    // with an answer that contains the request's number.
+    // The test sends several invalid requests over one connection. The node rejects each request
+    // with a response that contains the request's ID.
     let mut insider = welcomed();
     for (number, (name, body)) in (1..).zip(strange_questions()) {
         let mut whole = vec![0];
@@ -351,8 +358,8 @@ fn what_makes_no_sense_inside_is_refused_and_survived() {
     assert_eq!(at_rest(&nodes), before);
 }
 
-/// Nodes agree on a protocol version after their connection is encrypted. If two versions are
-/// incompatible, the error names the node to upgrade.
+/// Two nodes negotiate a protocol version after they have set up encryption on their connection. If
+/// the versions are incompatible, the error message names the node that must be upgraded.
 #[test]
 fn versions_that_do_not_fit_are_told_apart() {
     reproduce("strangers::versions_that_do_not_fit_are_told_apart");
@@ -371,8 +378,8 @@ fn versions_that_do_not_fit_are_told_apart() {
         let (welcome, text) = greet(versions);
         assert!(!welcome && text.contains(&format!("upgrade {older}")), "{versions:?}: {text}");
     }
-    // A compatible protocol version is not enough: the cluster does not admit a node with a low
-    // feature level.
+    // A compatible protocol version is not enough: the cluster does not admit a node whose feature
+    // level is too low.
     let admit = [&[0x82, 10, 0x81, 0x50][..], &[5; 16]].concat();
     let hello = Hello { feature_level: 0, ..Hello::default() };
     let mut insider = Insider::knock(node.peers(), &key);
@@ -383,7 +390,7 @@ fn versions_that_do_not_fit_are_told_apart() {
     members_are(&node, &[1]);
 }
 
-/// A node with a different cluster name is refused, even if it has the right cookie.
+/// A node with a different cluster name is rejected, even if it has the correct cluster cookie.
 #[test]
 fn another_clusters_name_is_another_secret() {
     reproduce("strangers::another_clusters_name_is_another_secret");
@@ -397,7 +404,7 @@ fn another_clusters_name_is_another_secret() {
 }
 
 /// A node that has left a cluster and joined it again is a new member, although its address and key
-/// are the same. The node does not answer requests to its old raft id.
+/// are the same. A node rejects requests that are addressed to its former raft id.
 #[test]
 fn what_is_meant_for_another_member_is_not_answered() {
     reproduce("strangers::what_is_meant_for_another_member_is_not_answered");

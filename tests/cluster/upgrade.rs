@@ -1,15 +1,19 @@
-//! Tests the released version and today's build in one cluster under load: up to the new version,
-//! back to the old one, up again, and the finish.
+//! Tests rolling upgrades from the last Tern release (the old version) to the current build (the
+//! new version) under load. Each test upgrades the cluster, downgrades it and upgrades it again.
+//! The test then makes the upgrade permanent with `tern cluster upgrade finish`.
 //!
-//! The released version answers on the RF chain of the uplink, on which these gateways cannot send.
-//! Its downlinks therefore count as missing in the printed figures.
+//! The old version of Tern sends each downlink on the RF chain that received the uplink, but the
+//! test's gateways cannot transmit on that chain. Some downlinks are therefore lost while nodes run
+//! the old version of Tern, and the printed statistics reflect this.
 //!
-//! * `TERN_OLD`: path of the released program, which `deploy/soak.sh` builds.
-//! * `TERN_RELEASE`: path of a release build that the tests run instead of the debug build.
+//! * `TERN_OLD`: path to the binary of the old version, which `deploy/soak.sh` builds.
+//! * `TERN_RELEASE`: path to an optimized build of the new version, which the tests run instead of
+//!   the debug build.
 //!
-//! An uplink is *lost* if a node has acknowledged it to a gateway and it is missing in the event
-//! log of any node. It is *doubled* if an event log has it twice. No lost uplink is excused. The
-//! subscriber must get every event. MQTT repeats some after a reconnect, under the same id.
+//! An uplink is *lost* if a node has acknowledged it to a gateway, but it is missing from the event
+//! log of at least one node. An uplink is *doubled* if it appears twice in one event log. A single
+//! lost uplink fails the test. The MQTT subscriber must receive every event. After the subscriber
+//! reconnects, the broker might redeliver some events with their original `deduplicationId`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -33,13 +37,16 @@ enum Leader {
     Last,
 }
 
-/// How the uplinks reach the nodes. The released version loses the frames in its memory at SIGTERM.
+/// How the uplinks reach the nodes. The old version of Tern loses its uncommitted uplinks when it
+/// is stopped with SIGTERM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// Each uplink reaches one node through a balancer. Before its stop, an old node is taken out
-    /// of the balancer and drained.
+    /// Each uplink reaches one node through a load balancer. The old version does not shut down
+    /// gracefully. Before stopping a node that runs the old version, the test takes the node out of
+    /// the load balancer and runs `tern drain`.
     Balancer,
-    /// Each uplink reaches gateways of two nodes. Nodes are stopped with SIGTERM alone.
+    /// Each uplink is received by two gateways that are connected to different nodes. The test
+    /// stops nodes with SIGTERM, without draining them first.
     TwoGateways,
 }
 
@@ -65,13 +72,13 @@ struct Rolling {
     leader: Leader,
     rate: u32,
     devices: u32,
-    /// Number of events that the subscriber has got again.
+    /// Number of duplicate events that the subscriber has received.
     repeats: Arc<AtomicU32>,
     balancer: Option<Balancer>,
 }
 
 impl Rolling {
-    /// Founds a cluster of the released version, and starts the load.
+    /// Starts a cluster that runs the old version, and starts generating load.
     fn begin(leader: Leader, way: Way) -> Self {
         let mut nodes = [1, 2, 3].map(prepared);
         nodes.iter_mut().for_each(|node| node.use_binary(&Build::Old.path()));
@@ -103,13 +110,14 @@ impl Rolling {
         Self { stage, builds: [Build::Old; 3], leader, rate, devices, repeats, balancer }
     }
 
-    /// Stops the next node that does not run `build`, and returns its index.
+    /// Picks a node that is not yet running `build`, stops that node, and returns its index.
     fn stop_next(&mut self, build: Build) -> Option<usize> {
         let leader = self.stage.leader(0);
         let others = (0..3).filter(|node| self.builds[*node] != build);
         let node = others.min_by_key(|node| (*node == leader) == (self.leader == Leader::Last))?;
         if let Some(balancer) = self.balancer.as_ref().filter(|_| self.builds[node] == Build::Old) {
-            // After `tern drain`, the released version drops the frames that still reach it.
+            // After `tern drain`, a node that runs the old version drops any further uplinks that
+            // it receives.
             balancer.take_out(Some(node));
             self.stage.wait_delivered(self.rate);
             self.stage.nodes[node].ok(&["drain"]);
@@ -124,7 +132,8 @@ impl Rolling {
         self.builds[node] = build;
         self.stage.nodes[node].use_binary(&build.path());
         self.stage.nodes[node].spawn();
-        // The node applies the whole log since its snapshot, which takes long on a busy machine.
+        // The node replays the whole Raft log since its last snapshot, which takes a long time on a
+        // busy machine.
         eventually("the node is ready", 4 * SOON, || {
             self.stage.nodes[node].get("/health/ready").filter(|(status, _)| *status == 200)
         });
@@ -144,7 +153,9 @@ impl Rolling {
         }
     }
 
-    /// Checks that the finish and a rotation of the cookie name the old members.
+    /// Checks that a mixed-version cluster rejects `tern cluster upgrade finish` and
+    /// `tern cluster cookie rotate`. Each error message must name a member that runs the old
+    /// version.
     fn mixed_versions_refuse(&self) {
         let place = |build| self.builds.iter().position(|one| *one == build);
         let (Some(new), Some(old)) = (place(Build::New), place(Build::Old)) else { return };
@@ -159,12 +170,15 @@ impl Rolling {
         }
     }
 
-    /// Takes the first node back. While it is away the other two make a snapshot, so the old
-    /// version gets one of the new version over the network, and later finds one on its disk.
+    /// Downgrades the first of the three nodes to the old version. While that node is stopped, the
+    /// two nodes with the new version create a snapshot. This tests that the old version can read a
+    /// snapshot from the new version: first from the network, and later from disk.
     fn go_back_to_a_snapshot(&mut self) {
         let away = self.stop_next(Build::Old).unwrap();
         let node = &self.stage.nodes[(away + 1) % 3];
-        // The log keeps 1,000 entries that a snapshot includes.
+        // When the leader takes a snapshot and compacts its log, it keeps the last 1,000 entries
+        // that the snapshot covers. Write more than 1,000 entries, so that the stopped node cannot
+        // catch up without the snapshot.
         (0..30).for_each(|_| self.stage.wait_delivered(50));
         use_what_is_new(node);
         self.stage.wait_delivered(5 * self.rate);
@@ -173,7 +187,7 @@ impl Rolling {
         assert!(log.contains("a snapshot is coming from the leader"), "{log}");
     }
 
-    /// Finishes the upgrade, after which the old version refuses to run.
+    /// Finalizes the upgrade, and checks that the old version then refuses to run.
     fn finish(&mut self) {
         let node = &self.stage.nodes[0];
         assert_eq!(node.json(&["cluster", "upgrade", "status"])["featureLevel"], RELEASED_LEVEL);
@@ -200,7 +214,7 @@ impl Rolling {
         self.start(2, Build::New);
     }
 
-    /// Counts how often the event log of a node has each uplink.
+    /// Counts how many times each uplink appears in a node's event log.
     fn logged(&self, node: &Tern) -> BTreeMap<u32, u32> {
         let (mut after, mut counts) = (0, BTreeMap::new());
         loop {
@@ -245,7 +259,9 @@ impl Rolling {
     }
 }
 
-/// Removes the fields with default values, which only the new version writes into an event.
+/// Removes an event's default-valued fields. The current build of Tern includes default-valued
+/// fields in its events, but the previous release omits them. Removing these fields makes events
+/// from the two versions comparable.
 fn without_defaults(event: &mut Value) {
     let defaults = [json!(false), json!(0), json!(""), json!({}), json!("CLASS_A")];
     if let Value::Object(fields) = event {
@@ -254,8 +270,9 @@ fn without_defaults(event: &mut Value) {
     }
 }
 
-/// Does what the new version stores in new fields after the finish, and then writes enough for a
-/// snapshot.
+/// Tries to use features of the new version before the upgrade is finalized. The cluster must not
+/// store any of the new fields yet, because the old version cannot read them. The function then
+/// writes enough data to trigger a snapshot.
 fn use_what_is_new(node: &Tern) {
     let change = |path: &str, pointer: &str, value: Value| {
         let mut object = node.call("GET", path, "").1;

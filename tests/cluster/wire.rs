@@ -1,6 +1,6 @@
 //! Tests that an attacker on the wire can neither read nor influence the traffic between nodes. The
-//! traffic reveals no secrets. Bytes that the attacker repeats, alters or moves have no effect on
-//! the cluster.
+//! traffic reveals no secrets. Replaying, altering or reordering bytes of the traffic has no effect
+//! on the cluster.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -25,20 +25,22 @@ const APP_KEY: &str = "9f3c5be1a7d04862b1e85f0c6d2a7394";
 const UPLINK: &[u8] = b"greenhouse valve 4 is stuck open";
 const DOWNLINK: &[u8] = b"close it slowly and report again";
 const APPLICATION: &str = "orangery-of-the-castle";
-/// Length in bytes of strings that must not occur twice in the traffic.
+/// The test searches the captured traffic for repeated blocks of this many bytes. Properly
+/// encrypted traffic never repeats a block, so a repeated block would reveal a flaw in the
+/// encryption.
 const WINDOW: usize = 16;
-/// Length of the server's handshake message in bytes, with its length field.
+/// Length of the server's handshake message in bytes, including the length field.
 const SECOND_MESSAGE: usize = 98;
 
-/// Puts a relay in front of a node that has not started yet. Other nodes know only the address of
-/// the relay.
+/// Puts a TCP proxy (`Relay`) in front of a node that has not started yet. The node advertises only
+/// the proxy's address to other nodes.
 pub(super) fn behind(node: &mut Tern) -> Relay {
     let relay = Relay::start(([127, 0, 0, 1], 0).into(), node.peers());
     node.set("cluster.address", &relay.address().to_string());
     relay
 }
 
-/// Prepares several nodes that reach each other only through relays.
+/// Prepares several nodes that reach each other only through TCP proxies.
 fn wired<const N: usize>() -> ([Tern; N], [Relay; N]) {
     let mut number = 0;
     let mut nodes: [Tern; N] = std::array::from_fn(|_| {
@@ -64,7 +66,8 @@ fn is_within(needle: &[u8], hay: &[u8]) -> bool {
     hay.windows(needle.len()).any(|window| window == needle)
 }
 
-/// Returns a secret in every encoding in which the traffic might contain it.
+/// Returns several encodings of a secret, such as hexadecimal and base64, to search for in the
+/// recorded traffic.
 fn forms(name: &str, bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
     let reversed: Vec<u8> = bytes.iter().rev().copied().collect();
     let base64 = base64::engine::general_purpose::STANDARD_NO_PAD.encode(bytes);
@@ -108,11 +111,12 @@ fn secrets(nodes: &[Tern]) -> Vec<(String, Vec<u8>)> {
     secrets
 }
 
-/// Returns each string of [`WINDOW`] bytes that occurs more than once in the recorded connections.
+/// Searches the recorded traffic for repeated byte sequences of length [`WINDOW`], and returns
+/// them.
 ///
-/// If the traffic is encrypted correctly, the result is empty. The only constant bytes of the Noise
-/// protocol are the length fields of messages, with two bytes each. Ephemeral keys are new in each
-/// handshake, and all other bytes are encrypted with keys that are derived from the ephemeral keys.
+/// If the traffic is encrypted correctly, the result is empty. The only constant bytes in the Noise
+/// protocol are the two-byte length fields of the messages. Everything except the length fields
+/// depends on the ephemeral keys, which are new in each handshake.
 fn repeated(connections: &[Recording]) -> Vec<[u8; WINDOW]> {
     let mut all: Vec<[u8; WINDOW]> = Vec::new();
     for connection in connections {
@@ -137,8 +141,9 @@ fn provision(node: &Tern) -> (String, String) {
     (text("password"), text("topic"))
 }
 
-/// Lets a device join, send an uplink and receive a downlink through one node. An MQTT subscriber
-/// at the other node receives the event.
+/// Simulates a device that activates (OTAA), sends an uplink and receives a downlink. The device's
+/// gateway is connected to the node that is passed as `entrance`. An MQTT subscriber on a second
+/// node receives the uplink event.
 fn live_a_day(entrance: &Tern, listening: &Tern) {
     let (password, topic) = provision(listening);
     let config = ClientConfig::new(Version::V5, "tap").account("tap", &password);
@@ -158,8 +163,8 @@ fn live_a_day(entrance: &Tern, listening: &Tern) {
     });
 }
 
-/// Returns the parts of a node's state that must not change without a reason: applied entries,
-/// rows, objects and members.
+/// Returns the parts of a node's state that must not change while the cluster is idle: the applied
+/// log index, the range of stored events, the object counts and the members.
 fn picture(node: &Tern) -> Value {
     let (_, info) = node.call("GET", "/api/v1/node", "");
     let (_, cluster) = node.call("GET", "/api/v1/cluster", "");
@@ -174,7 +179,7 @@ fn picture(node: &Tern) -> Value {
     })
 }
 
-/// Waits until no node applies log entries any more, and returns the states of the nodes.
+/// Waits until all nodes have stopped applying log entries, and returns the state of each node.
 pub(super) fn at_rest(nodes: &[Tern]) -> Vec<Value> {
     eventually("a log at rest", SOON, || {
         let before: Vec<_> = nodes.iter().map(picture).collect();
@@ -190,8 +195,8 @@ pub(super) fn at_rest(nodes: &[Tern]) -> Vec<Value> {
 pub(super) fn answer_to(node: SocketAddr, said: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(node).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(8))).unwrap();
-    // An error is ignored, because the node can close the connection before it has received all
-    // bytes.
+    // Write errors are ignored, because the node might close the connection before it has received
+    // all the bytes.
     let _ = stream.write_all(said);
     let mut answer = Vec::new();
     if let Err(error) = stream.read_to_end(&mut answer) {
@@ -200,7 +205,8 @@ pub(super) fn answer_to(node: SocketAddr, said: &[u8]) -> Vec<u8> {
     answer
 }
 
-/// Sends the bytes of a recorded connection to a node again, as a whole and in parts.
+/// Sends previously recorded traffic to a node. The function replays the whole recording, and also
+/// several excerpts from it.
 fn replay(node: &Tern, recording: &Recording, key: &[u8; 32]) {
     assert!(recording.up.len() > 6, "there is something to say again");
     let (first, rest) = recording.up.split_first().unwrap();
@@ -214,7 +220,9 @@ fn replay(node: &Tern, recording: &Recording, key: &[u8; 32]) {
     ];
     for (name, said) in &cases {
         let answer = answer_to(node.peers(), said);
-        // The first message is genuine, so the node answers it like the start of a new handshake.
+        // The first handshake message is still valid when it is replayed, so the node answers with
+        // the second handshake message. The node must send nothing after the second handshake
+        // message.
         assert!(answer.len() <= SECOND_MESSAGE, "{name}: {} bytes", answer.len());
         let wanted = if name.starts_with("the node's") { 0 } else { SECOND_MESSAGE };
         assert_eq!(answer.len(), wanted, "{name}");
@@ -268,10 +276,11 @@ fn what_goes_between_nodes_tells_nothing_and_moves_nothing() {
     assert_eq!(at_rest(&nodes), before, "a replay changes nothing");
 }
 
-/// Alters one message of a connection between nodes. Waits until this connection has ended and the
-/// nodes use a new one.
+/// Alters one message of a connection between nodes. Waits until the tampered connection has been
+/// closed and the nodes are using a new connection.
 ///
-/// * `anew`: whether to alter a message of a new connection, which begins with a handshake.
+/// * `anew`: whether to force the nodes to reconnect. Reconnecting is necessary to alter a
+///   handshake message, because only a new connection performs a handshake.
 fn play(relay: &Relay, (way, at): (Way, usize), trick: Trick, anew: bool, case: &str) -> Recording {
     let (since, count, before) = (Instant::now(), relay.count(), relay.meddled());
     relay.meddle(way, at, trick);
@@ -319,14 +328,15 @@ fn a_bent_record_ends_its_connection_and_nothing_else() {
         for (way, other) in [(Way::Up, Way::Down), (Way::Down, Way::Up)] {
             let case = format!("{name}, {way:?}");
             let bent = play(&relays[0], (way, 4), trick.clone(), false, &case);
-            // A node that receives an altered message closes the connection at once. If the message
-            // claims to be longer than it is, the node may wait for the missing bytes.
+            // A node closes the connection as soon as it receives a tampered message. However, if a
+            // message is truncated or its length field is corrupted, the node might just keep
+            // waiting for more bytes.
             if !name.contains("length") && !name.contains("cut") {
                 assert_eq!(bent.ended, Some(other), "{case}");
             }
         }
     }
-    // The test also alters messages in the handshake of a genuine node.
+    // The test also alters the handshake messages between two real nodes.
     for (way, at) in [(Way::Up, 0), (Way::Down, 0), (Way::Up, 1)] {
         for bit in [15, -1] {
             let case = format!("bit {bit} of handshake message {at}, {way:?}");

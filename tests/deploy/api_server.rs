@@ -1,10 +1,11 @@
-//! Stands in for the API server of Kubernetes. It lists the pods of a service as EndpointSlices and
-//! as Endpoints. Port 443 speaks HTTPS, and checks the token and the roles of the service account.
-//! Port 8080 is the former "insecure port", which checks nothing.
+//! A mock of the Kubernetes API server. The mock lists the pods of a service both as EndpointSlices
+//! and as Endpoints. Port 443 serves HTTPS, and checks the service account's token and roles. Port
+//! 8080 serves plain HTTP without authentication or authorization, like the "insecure port" of old
+//! Kubernetes versions.
 //!
-//! Source: github.com/kubernetes/kubernetes: `pkg/controller/endpoint/endpoints_controller.go`, and
-//! in `staging/src/k8s.io` the files `endpointslice/utils.go` and
-//! `apiserver/pkg/endpoints/handlers/responsewriters/errors.go`.
+//! Source: these files in github.com/kubernetes/kubernetes:
+//! `pkg/controller/endpoint/endpoints_controller.go`, `staging/src/k8s.io/endpointslice/utils.go`
+//! and `staging/src/k8s.io/apiserver/pkg/endpoints/handlers/responsewriters/errors.go`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,7 +25,8 @@ use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 use super::manifests::{Manifests, items, name_of};
 use super::output_of;
 
-/// Makes the cluster's authority `ca.crt` and three certificates for the server's address.
+/// Shell script that creates the cluster's CA certificate `ca.crt` and three certificates for the
+/// API server's address.
 const CERTIFICATES: &str = r#"
 new="openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 $new -subj /CN=kube-apiserver -addext "subjectAltName=IP:$0" -keyout server.key -out server.csr
@@ -37,10 +39,11 @@ $sign -cert ca.crt -keyfile ca.key -days 2 -out good.crt
 $sign -cert ca.crt -keyfile ca.key -enddate 210101000000Z -out expired.crt
 $sign -cert other.crt -keyfile other.key -days 2 -out foreign.crt
 "#;
-/// Most endpoints in one EndpointSlice, by default of the real controller.
+/// Maximum number of endpoints in one EndpointSlice, matching the default of the real Kubernetes
+/// controller.
 const SLICE_MAX: usize = 100;
 
-/// A pod as the API server knows it.
+/// The API server's record of a pod.
 #[derive(Clone, Debug)]
 pub(super) struct Listed {
     pub(super) name: String,
@@ -48,14 +51,14 @@ pub(super) struct Listed {
     pub(super) is_ready: bool,
 }
 
-/// A wrong answer to the question for the pods.
+/// The ways in which the mock API server can misbehave when it lists pods.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
-    /// The service has no pods.
+    /// The response lists no pods.
     Empty,
-    /// The service has 2,000 pods, and none of them exists.
+    /// The response lists 2,000 made-up pods.
     Crowd,
-    /// The answer does not end.
+    /// The mock sends an infinitely long response body.
     Endless,
 }
 
@@ -71,13 +74,15 @@ pub(super) struct Served {
 pub(super) struct ApiServer {
     pub(super) manifests: Manifests,
     pub(super) pods: Vec<Listed>,
-    /// The only valid token of the pods' service account.
+    /// The only service account token that the mock accepts.
     pub(super) token: &'static str,
-    /// The server's certificate: `good`, `expired` or `foreign`.
+    /// The certificate that the server presents: `good`, `expired`, or `foreign` (signed by a
+    /// different CA).
     pub(super) certificate: &'static str,
-    /// Whether the server knows EndpointSlices. Before version 1.21 it does not.
+    /// Whether the mock supports EndpointSlices. Kubernetes versions before 1.21 do not serve the
+    /// `v1` EndpointSlice API.
     pub(super) has_slices: bool,
-    /// The clients that get a wrong answer.
+    /// The clients that receive a faulty response, with the fault for each client.
     pub(super) faults: BTreeMap<IpAddr, Fault>,
     pub(super) served: Vec<Served>,
 }
@@ -99,7 +104,7 @@ pub(super) fn serve_https(server: &Mutex<ApiServer>, folder: &Path, stream: TcpS
     let config = Arc::new(config.with_single_cert(chain, key.unwrap()).unwrap());
     let Ok(client) = stream.peer_addr() else { return };
     let stream = StreamOwned::new(ServerConnection::new(config).unwrap(), stream);
-    // A client may close its connection at any time.
+    // Errors are ignored, because a client is allowed to close its connection at any time.
     let _ = serve(server, client.ip(), true, stream);
 }
 
@@ -132,7 +137,7 @@ fn serve(
         server.served.push(Served { client, path: path.to_owned(), status });
         drop(server);
 
-        // The real server sends all but the shortest answers in chunks.
+        // The real Kubernetes API server uses chunked encoding for all but the shortest responses.
         let head = "Content-Type: application/json\r\nTransfer-Encoding: chunked";
         let chunk = |text: &str| format!("{:x}\r\n{text}\r\n", text.len());
         let out = stream.get_mut();
@@ -155,7 +160,8 @@ fn refusal(code: u16, reason: &str, message: &str) -> (u16, Value) {
 }
 
 impl ApiServer {
-    /// Answers a GET request. `token` is `None` on the port that checks nothing.
+    /// Answers a GET request. `token` is `None` for requests to port 8080, which performs no
+    /// authentication.
     fn answer(
         &self,
         target: &str,
@@ -201,8 +207,10 @@ impl ApiServer {
                   "metadata": {"resourceVersion": "1"}, "items": slices}))
     }
 
-    /// Checks that a role of the pods' account allows to get the Endpoints `name`, or to list
-    /// EndpointSlices if the name is empty.
+    /// Checks that the pods' service account has a role that permits the request. For a request to
+    /// list EndpointSlices, pass an empty `name`. With an empty `name`, the service account needs
+    /// permission to list EndpointSlices. With any other `name`, the service account needs
+    /// permission to read the Kubernetes Endpoints object of that name.
     fn authorize(&self, group: &str, namespace: &str, name: &str) -> Result<(), (u16, Value)> {
         let (verb, resource, what) = match name {
             "" => ("list", "endpointslices", format!("endpointslices.{group}")),
@@ -235,7 +243,8 @@ impl ApiServer {
         Err(refusal(403, "Forbidden", &message))
     }
 
-    /// Returns the pods of a service, each with whether the service publishes it as ready.
+    /// Returns the pods of a service. Each pod comes with a flag that is `true` if Kubernetes
+    /// reports the pod as ready.
     pub(super) fn behind(&self, service: &Value, fault: Option<Fault>) -> Vec<(Listed, bool)> {
         let absent = |number: u32| Listed {
             name: format!("absent-{number}"),
@@ -253,13 +262,15 @@ impl ApiServer {
         pods.into_iter().map(|pod| (pod.clone(), pod.is_ready || publishes_all)).collect()
     }
 
-    /// Reports whether the pods have host names in a service. Only the service of a StatefulSet
-    /// gives them names.
+    /// Returns whether the given Kubernetes service assigns host names to the pods behind it. In
+    /// Kubernetes, a StatefulSet's pods get DNS host names only under the service that is named in
+    /// the `serviceName` field.
     pub(super) fn names_hosts(&self, service: &Value) -> bool {
         self.manifests.workload()["spec"]["serviceName"] == name_of(service)
     }
 
-    /// Adds the fields that an address has in both forms.
+    /// Adds the pod's machine, name and hostname to `address`, the JSON entry that represents the
+    /// pod in the response. These fields are the same in Endpoints and in EndpointSlices.
     fn described(&self, service: &Value, pod: &Listed, mut address: Value) -> Value {
         let namespace = self.manifests.namespace;
         address["nodeName"] = json!("machine");
@@ -287,7 +298,7 @@ impl ApiServer {
             let list = lists.entry(if is_ready { "addresses" } else { "notReadyAddresses" });
             list.or_default().push(self.described(service, &pod, json!({"ip": pod.address})));
         }
-        // The real server leaves out each empty list.
+        // The real Kubernetes API server omits empty lists.
         if !lists.is_empty() {
             answer["subsets"] = json!([lists]);
             answer["subsets"][0]["ports"] = self.ports(service);
@@ -310,7 +321,8 @@ impl ApiServer {
         };
         let pods = self.behind(service, fault);
         if pods.is_empty() {
-            // A service without pods keeps one slice, whose lists are null.
+            // A Kubernetes service without pods has a single EndpointSlice, in which `endpoints`
+            // and `ports` are null.
             return vec![slice(0, Value::Null, Value::Null)];
         }
         let full = |(number, pods): (usize, &[(Listed, bool)])| {

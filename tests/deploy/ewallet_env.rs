@@ -1,5 +1,6 @@
-//! Runs the image as the clustering guide of OmiseGO's eWallet describes it: a Deployment whose
-//! pods get their namespace, their address and the name of a headless service as variables.
+//! Runs Tern's container image as a Kubernetes Deployment. The configuration is modelled on the
+//! clustering guide of a third-party project, OmiseGO's eWallet. Environment variables give each
+//! pod its namespace, its address and the name of a headless service.
 
 use serde_json::json;
 

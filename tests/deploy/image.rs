@@ -1,7 +1,8 @@
-//! Reads `deploy/Dockerfile`, and builds its last stage in a folder. The binary of the tests stands
-//! in for the one that the first stage compiles. An unknown instruction fails the test.
+//! Reads `deploy/Dockerfile`, and builds its final stage in a temporary folder. The test binary is
+//! used in place of the binary that the Dockerfile's build stage would compile. An unknown
+//! Dockerfile instruction fails the test.
 //!
-//! Source: the Dockerfile reference of Docker.
+//! Source: Docker's Dockerfile reference.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,11 +12,11 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use super::{BINARY, output_of, root, text_of};
 
-/// The files and the configuration of the image.
+/// The files and the configuration of the container image.
 pub(super) struct Image {
     folder: tempfile::TempDir,
     pub(super) environment: BTreeMap<String, String>,
-    /// The user and the group, as numbers.
+    /// The numeric user ID and group ID.
     pub(super) user: (u32, u32),
     pub(super) entrypoint: Vec<String>,
     pub(super) arguments: Vec<String>,
@@ -27,7 +28,8 @@ pub(super) struct Image {
 }
 
 impl Image {
-    /// Returns the image. Tests that run at the same time share it, because the binary is large.
+    /// Returns the container image. Concurrent tests share one container image, so that the large
+    /// Tern binary is copied only once.
     pub(super) fn shared() -> Arc<Self> {
         static BUILT: Mutex<Weak<Image>> = Mutex::new(Weak::new());
         let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
@@ -66,7 +68,7 @@ impl Image {
         for (word, rest) in &lines[last + 1..] {
             image.follow(word, rest);
         }
-        // A container engine makes these places, and mounts something on them.
+        // Create the mount points that a container engine would create.
         for folder in ["proc", "var/run/secrets/kubernetes.io/serviceaccount"] {
             fs::create_dir_all(image.root().join(folder)).unwrap();
         }
@@ -76,9 +78,10 @@ impl Image {
         image
     }
 
-    /// Follows one instruction of the last stage.
+    /// Executes one instruction from the Dockerfile's final stage.
     fn follow(&mut self, word: &str, rest: &str) {
-        // An image without a shell can only run commands that are written as a list.
+        // The container image has no shell, so the Dockerfile must write its commands in exec form
+        // (as JSON arrays).
         let list = |text: &str| serde_json::from_str::<Vec<String>>(text).unwrap();
         match word {
             "COPY" => self.copy(&rest.split(' ').collect::<Vec<_>>()),
@@ -103,7 +106,8 @@ impl Image {
         }
     }
 
-    /// Moves a folder of the first stage into the image.
+    /// Executes a `COPY` instruction by moving a folder from the Dockerfile's build stage into the
+    /// container image.
     fn copy(&self, words: &[&str]) {
         let ["--from=build", options @ .., from, to] = words else { panic!("COPY {words:?}") };
         let to: PathBuf = self.root().join(&to[1..]).components().collect();

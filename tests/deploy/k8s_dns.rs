@@ -1,4 +1,5 @@
-//! Runs the image with `deploy/kubernetes/dns.yaml`, and shows why its less usual lines are there.
+//! Runs the container image with the manifest `deploy/kubernetes/dns.yaml`. The tests also show why
+//! `dns.yaml` needs each of its less common Kubernetes settings.
 
 use std::net::TcpStream;
 
@@ -38,7 +39,9 @@ fn a_pod_that_has_lost_its_volume_takes_its_former_place() {
     });
 }
 
-/// With the default policy, the first pod waits for a majority and the second pod for the first.
+/// With the default pod management policy, `OrderedReady`, the cluster never forms. The first pod
+/// cannot become ready until a second pod is running. Kubernetes does not start the second pod
+/// until the first pod is ready.
 #[test]
 fn a_pod_that_is_alone_is_alive_but_not_ready() {
     let mut manifests = Manifests::shipped("dns.yaml");
@@ -54,7 +57,7 @@ fn a_pod_that_is_alone_is_alive_but_not_ready() {
     });
 }
 
-/// Returns the manifests for a single node.
+/// Returns Kubernetes manifests that deploy a single Tern node.
 fn single() -> Manifests {
     let mut manifests = Manifests::shipped("dns.yaml");
     manifests.edit("StatefulSet", "tern")["spec"]["replicas"] = json!(1);
@@ -65,7 +68,10 @@ fn single() -> Manifests {
 #[test]
 fn ports_and_services_lead_to_the_node() {
     let mut manifests = single();
-    // The variables for the service `tern` begin with `TERN_`, and must not disturb the node.
+    // Tern reads its settings from environment variables that begin with `TERN_`. Because the
+    // service is named `tern`, Kubernetes injects its own `TERN_` variables, such as
+    // `TERN_SERVICE_HOST`. The node must start even though these injected environment variables are
+    // not Tern settings.
     let pod = &mut manifests.edit("StatefulSet", "tern")["spec"]["template"]["spec"];
     pod["enableServiceLinks"] = json!(true);
     run(manifests, |kubernetes| {

@@ -1,4 +1,5 @@
-//! Runs the image with `deploy/kubernetes/api.yaml`: the nodes ask the API server for each other.
+//! Runs the container image with the manifest `deploy/kubernetes/api.yaml`, in which the nodes
+//! discover each other through the Kubernetes API server.
 
 use serde_json::json;
 use tests::namespaces::Network;
@@ -9,9 +10,11 @@ use super::manifests::{Manifests, items};
 use super::output_of;
 use super::pod::Pod;
 
-/// Returns the manifests with a service that lists starting pods as not ready.
+/// Returns the manifests from `api.yaml`, with `publishNotReadyAddresses` turned off for the
+/// service `tern-nodes`. With `publishNotReadyAddresses` off, the service lists starting pods as
+/// not ready, and the nodes must discover each other anyway.
 ///
-/// * `resource`: the only resource that the role allows.
+/// * `resource`: the only type of Kubernetes resource that the pods are allowed to read.
 fn not_ready_and_only(resource: &str) -> Manifests {
     let mut manifests = Manifests::shipped("api.yaml");
     manifests.edit("Service", "tern-nodes")["spec"]["publishNotReadyAddresses"] = json!(false);
@@ -20,7 +23,9 @@ fn not_ready_and_only(resource: &str) -> Manifests {
     manifests
 }
 
-/// Waits for the cluster, and until a node has tried each pod under the name that `host` gives.
+/// Waits until the cluster has formed and the first node has tried to connect to every pod. The
+/// callback `host` maps each pod to the host name or IP address that the node is expected to
+/// connect to.
 fn forms_by(kubernetes: &mut Kubernetes, host: impl Fn(&Pod) -> String) {
     kubernetes.until_one_cluster();
     kubernetes.until("the names of all pods", |kubernetes| {
@@ -33,7 +38,8 @@ fn forms_by(kubernetes: &mut Kubernetes, host: impl Fn(&Pod) -> String) {
     });
 }
 
-/// Reports whether the server has answered a request for a resource with a status.
+/// Returns whether the mock API server has sent the given HTTP status in response to a request for
+/// the given resource.
 fn has_served(kubernetes: &Kubernetes, resource: &str, status: u16) -> bool {
     kubernetes.api().served.iter().any(|one| one.path.contains(resource) && one.status == status)
 }
@@ -67,7 +73,8 @@ fn by_hostname() {
     });
 }
 
-/// Waits until the discovery of each pod fails with a text. No pod may be ready then.
+/// Waits until every pod reports a discovery error that contains the given text. The test fails if
+/// a pod becomes ready during the wait.
 fn fails_with(kubernetes: &mut Kubernetes, text: &str) {
     kubernetes.until_each(text, |pod| {
         assert!(!pod.is_ready, "{text}");
@@ -113,7 +120,9 @@ fn huge_and_empty_answers_do_not_disturb_a_running_cluster() {
         api.faults = clients.zip([Fault::Empty, Fault::Crowd, Fault::Endless]).collect();
         api.served.clear();
         drop(api);
-        // A node that asks for slices a second time has dealt with the first answer.
+        // Wait until each node has requested the EndpointSlices twice, which proves that the node
+        // has processed a faulty response. A node sends its second request only after it has
+        // finished processing the first response.
         kubernetes.until("each node asks twice", |kubernetes| {
             let served = kubernetes.api().served.clone();
             kubernetes.pods.iter().all(|pod| {
@@ -130,7 +139,8 @@ fn huge_and_empty_answers_do_not_disturb_a_running_cluster() {
     });
 }
 
-/// Three nodes with the settings of EMQX's guide to clusters, for an old API server without TLS.
+/// Manifests for three nodes, with the settings from EMQX's clustering guide. The nodes use an
+/// old-style Kubernetes API server without TLS.
 const EMQX: &str = "
 kind: Service
 metadata: {name: ekka}

@@ -1,11 +1,13 @@
-//! Stands in for a cluster of Kubernetes. It starts the pods of a StatefulSet or a Deployment,
-//! probes them, and publishes them through the API server, through DNS (dnsmasq) and at the virtual
-//! addresses of services (TCP only). It acts while a test waits in [`Kubernetes::until`].
+//! A mock of a Kubernetes cluster. The mock starts the pods of a StatefulSet or a Deployment, and
+//! runs their probes. Pods can discover each other through the mock's API server, or through DNS
+//! (dnsmasq). Each service's virtual IP address forwards TCP connections to the pods, but no UDP
+//! traffic. The mock manages the pods only while a test is waiting in [`Kubernetes::until`].
 //!
-//! It probes more often than the manifests say, and its names live for one second.
+//! The mock Kubernetes cluster probes its pods more often than the manifests specify. Its DNS
+//! records have a TTL of one second.
 //!
 //! Source: github.com/kubernetes/kubernetes, `pkg/controller/statefulset/stateful_set_control.go`;
-//! the page "DNS for Services and Pods" of the manual of Kubernetes.
+//! the page "DNS for Services and Pods" in the Kubernetes documentation.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,14 +26,15 @@ use super::image::Image;
 use super::manifests::{Manifests, items, name_of};
 use super::pod::{Machines, Pod};
 
-/// Number of addresses for pods. No address is used twice.
+/// Number of IP addresses that are available for pods. No address is used twice.
 const ADDRESSES: u8 = 7;
 /// Time between two rounds of probes.
 const ROUND: Duration = Duration::from_millis(100);
-/// Longest wait for a condition. Most take a few seconds, unless the machine is busy.
+/// Maximum time to wait for a condition. A wait usually takes only a few seconds, but can take much
+/// longer on a busy machine.
 const WAIT_MAX: Duration = Duration::from_secs(90);
 
-/// The running stand-in. Everything ends when this value is dropped.
+/// A running mock Kubernetes cluster. Dropping this value stops all pods and servers.
 pub(super) struct Kubernetes {
     pub(super) pods: Vec<Pod>,
     pub(super) manifests: Manifests,
@@ -46,13 +49,15 @@ pub(super) struct Kubernetes {
     folder: tempfile::TempDir,
 }
 
-/// Applies manifests and runs a test. Skips the test if this machine allows no namespaces.
+/// Applies manifests and runs a test. Skips the test if network namespaces cannot be created on
+/// this machine.
 pub(super) fn run(manifests: Manifests, test: impl FnOnce(&mut Kubernetes) + Send) {
     let network = match Network::build(ADDRESSES) {
         Ok(network) => network,
         Err(why) => return println!("skipped, because pods need root and namespaces: {why}"),
     };
-    // A thread that has entered the network stays there, so the test gets a thread of its own.
+    // The test runs in its own thread, because a thread that has entered the test's network
+    // namespace stays in it.
     std::thread::scope(|scope| {
         scope.spawn(|| {
             network.enter();
@@ -109,7 +114,7 @@ impl Kubernetes {
         this
     }
 
-    /// Serves each connection to an address in a thread of its own.
+    /// Listens on the given address, and serves each connection in its own thread.
     fn listen(&mut self, at: (Ipv4Addr, u16), serve: impl Fn(TcpStream) + Send + Sync + 'static) {
         let (listener, has_ended) = (TcpListener::bind(at).unwrap(), Arc::clone(&self.has_ended));
         self.listeners.push(at.into());
@@ -123,7 +128,8 @@ impl Kubernetes {
         });
     }
 
-    /// Passes each connection to a virtual address on to the next ready pod of its service.
+    /// Listens on each service's virtual IP address, and forwards incoming connections to the
+    /// service's ready pods in round-robin order.
     fn balance(&mut self) {
         let manifests = self.manifests.clone();
         for (service, address) in manifests.services() {
@@ -152,7 +158,7 @@ impl Kubernetes {
         self.api.lock().unwrap()
     }
 
-    /// Replaces the token in the pods at once, as a kubelet does.
+    /// Atomically replaces the service account token in the pods, as a kubelet does.
     pub(super) fn give_token(&self, token: &str) {
         self.replace("account/token", token);
     }
@@ -163,7 +169,9 @@ impl Kubernetes {
         fs::rename(new, self.folder.path().join(file)).unwrap();
     }
 
-    /// Lets Kubernetes work until a condition holds. The test fails if a pod ends before that.
+    /// Runs the mock's control loop until the given condition is true. The loop starts pods, runs
+    /// their health probes, and updates the API server and DNS. The test fails if a pod exits
+    /// before the condition is true.
     pub(super) fn until(&mut self, what: &str, mut holds: impl FnMut(&Self) -> bool) {
         let since = Instant::now();
         loop {
@@ -188,13 +196,14 @@ impl Kubernetes {
         self.until(what, |this| this.pods.iter().all(&holds));
     }
 
-    /// Waits until all pods are ready, and are the only voters of one cluster. Returns the id of
-    /// the cluster. The test fails if two pods are in different clusters at any time.
+    /// Waits until all pods are ready and have formed a single Tern cluster. Every pod must be a
+    /// voter, and there must be no other voters. Returns the id of the cluster. The test fails if
+    /// two pods are in different clusters at any time.
     pub(super) fn until_one_cluster(&mut self) -> Value {
         let mut first = Value::Null;
         self.until("one cluster of all pods", |this| {
             let views: Vec<_> = this.pods.iter().map(|pod| pod.get(CLUSTER)).collect();
-            // A node knows the id only when it has applied the first entry of the log.
+            // A node learns the cluster id only when it applies the first entry of the Raft log.
             for view in views.iter().filter(|view| !view.is_null() && view["clusterId"] != "") {
                 if first.is_null() {
                     first = view["clusterId"].clone();
@@ -219,14 +228,14 @@ impl Kubernetes {
         first
     }
 
-    /// Deletes all pods. Each of them must end without an error within its grace period.
+    /// Deletes all pods. Each pod must exit successfully within its termination grace period.
     pub(super) fn delete_pods(&mut self) {
         let grace = self.manifests.pod()["terminationGracePeriodSeconds"].as_u64().unwrap_or(30);
         self.pods.iter().for_each(Pod::terminate);
         for mut pod in self.pods.drain(..) {
             let status = eventually("the pod ends", Duration::from_secs(grace), || pod.ended());
             assert!(status.success(), "{status}");
-            // Nothing answers at the address of a deleted pod.
+            // Make the deleted pod's IP address unreachable.
             self.network.cable(pod.address.octets()[3], false);
         }
     }
@@ -235,7 +244,8 @@ impl Kubernetes {
         self.manifests.workload()["spec"]["replicas"].as_u64().unwrap().try_into().unwrap()
     }
 
-    /// Starts the pods that are missing.
+    /// Starts any missing pods, until the StatefulSet or Deployment has the requested number of
+    /// replicas.
     fn create_pods(&mut self) {
         let (workload, folder) = (self.manifests.workload(), self.folder.path());
         let in_order = workload["kind"] == "StatefulSet"
@@ -254,7 +264,7 @@ impl Kubernetes {
         }
     }
 
-    /// Tells the API server and the name server about the pods.
+    /// Updates the mock API server's pod list and the DNS records to match the running pods.
     fn publish(&mut self) {
         let (mut api, namespace) = (self.api.lock().unwrap(), self.manifests.namespace);
         let listed = |pod: &Pod| Listed {
@@ -288,10 +298,10 @@ impl Kubernetes {
     }
 }
 
-/// The path of a node's view of its cluster.
+/// The API endpoint at which a node reports the status of its cluster.
 pub(super) const CLUSTER: &str = "/api/v1/cluster";
 
-/// Copies one direction of a connection until it ends.
+/// Copies data in one direction of a connection until the sender closes it.
 fn pass(mut from: &TcpStream, mut to: &TcpStream) {
     let _ = std::io::copy(&mut from, &mut to);
     let _ = to.shutdown(Shutdown::Write);
@@ -302,7 +312,7 @@ impl Drop for Kubernetes {
         let _ = self.dns.kill();
         let _ = self.dns.wait();
         self.has_ended.store(true, Ordering::SeqCst);
-        // A connection wakes the thread of a listener, which then ends.
+        // Connect to each listener to wake its thread, so that the thread can exit.
         self.listeners.iter().for_each(|address| drop(TcpStream::connect(address)));
     }
 }

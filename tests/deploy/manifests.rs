@@ -1,5 +1,5 @@
-//! Reads manifests of Kubernetes, and derives from them what a container gets: its variables and
-//! its command line.
+//! Reads Kubernetes manifests, and derives a container's environment variables and command line
+//! from them.
 //!
 //! Source: github.com/kubernetes/kubernetes, `pkg/kubelet/envvars/envvars.go` and
 //! `third_party/forked/golang/expansion/expand.go`.
@@ -14,21 +14,21 @@ use yaml_rust2::{Yaml, YamlLoader};
 use super::image::Image;
 use super::text_of;
 
-/// The secret that docs/kubernetes.md tells the operator to create.
+/// The Kubernetes Secret that docs/kubernetes.md tells the operator to create.
 const SECRET: &str = "
 kind: Secret
 metadata: {name: tern}
 stringData: {cookie: \"9f14c36a08e75db231f84c970bde65a17e23d950bc068f42eb1974ad3cf58861\\n\"}
 ";
 
-/// The objects of one namespace.
+/// The Kubernetes objects in one namespace.
 #[derive(Clone, Debug)]
 pub(super) struct Manifests {
     pub(super) namespace: &'static str,
     objects: Vec<Value>,
 }
 
-/// Returns the items of a list. A list that is absent has no items.
+/// Returns the items of a list. A missing list is treated as empty.
 pub(super) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
@@ -52,13 +52,13 @@ fn json_of(yaml: &Yaml) -> Value {
 }
 
 impl Manifests {
-    /// Reads YAML documents, and adds the secret with the cookie.
+    /// Parses YAML manifests, and adds the Kubernetes Secret that contains the cluster cookie.
     pub(super) fn parse(text: &str) -> Self {
         let documents = YamlLoader::load_from_str(&format!("{text}\n---{SECRET}")).unwrap();
         Self { namespace: "lora", objects: documents.iter().map(json_of).collect() }
     }
 
-    /// Reads `services.yaml` and another file of `deploy/kubernetes`.
+    /// Reads `services.yaml` and the given file from `deploy/kubernetes`.
     pub(super) fn shipped(file: &str) -> Self {
         let text = |file| text_of(&format!("deploy/kubernetes/{file}"));
         Self::parse(&format!("{}\n---\n{}", text("services.yaml"), text(file)))
@@ -68,7 +68,7 @@ impl Manifests {
         self.objects.iter().filter(move |object| object["kind"] == kind)
     }
 
-    /// Returns an object, so that a test can change it.
+    /// Returns a mutable reference to the Kubernetes object with the given kind and name.
     pub(super) fn edit(&mut self, kind: &str, name: &str) -> &mut Value {
         let is_it = |object: &&mut Value| object["kind"] == kind && name_of(object) == name;
         self.objects.iter_mut().find(is_it).unwrap()
@@ -79,7 +79,7 @@ impl Manifests {
         self.all("StatefulSet").chain(self.all("Deployment")).next().unwrap()
     }
 
-    /// Returns the description of each pod.
+    /// Returns the pod spec from the workload's pod template.
     pub(super) fn pod(&self) -> &Value {
         &self.workload()["spec"]["template"]["spec"]
     }
@@ -88,7 +88,8 @@ impl Manifests {
         &self.pod()["containers"][0]
     }
 
-    /// Gives the container a variable, which wins over an earlier one with the same name.
+    /// Sets an environment variable for the container, overriding any earlier variable with the
+    /// same name.
     pub(super) fn set(&mut self, name: &str, value: &str) {
         let workload = self.workload().clone();
         let workload = self.edit(workload["kind"].as_str().unwrap(), name_of(&workload));
@@ -96,28 +97,31 @@ impl Manifests {
         variables.as_array_mut().unwrap().push(json!({"name": name, "value": value}));
     }
 
-    /// Reports whether the pods have all labels of a selector.
+    /// Returns whether the pods' labels match the given selector.
     pub(super) fn is_selected_by(&self, selector: &Value) -> bool {
         let labels = &self.workload()["spec"]["template"]["metadata"]["labels"];
         selector.as_object().unwrap().iter().all(|(name, value)| labels[name] == *value)
     }
 
-    /// Returns the port that a probe or a service names by number or by name.
+    /// Returns the port number that a Kubernetes health probe or service refers to. The `port`
+    /// argument is either a port number or the name of a container port.
     pub(super) fn port(&self, port: &Value) -> u16 {
         let named = items(&self.container()["ports"]).iter().find(|one| one["name"] == *port);
         let number = named.map_or(port, |named| &named["containerPort"]).as_u64();
         number.unwrap_or_else(|| panic!("the container has no port {port}")).try_into().unwrap()
     }
 
-    /// Returns each service with its virtual address. A headless service has no such address.
+    /// Returns each service with its virtual IP address. A headless service has no virtual IP
+    /// address.
     pub(super) fn services(&self) -> impl Iterator<Item = (&Value, Option<Ipv4Addr>)> {
         self.all("Service").zip(1..).map(|(service, number)| {
             (service, (service["spec"]["clusterIP"] != "None").then(|| Network::front(number)))
         })
     }
 
-    /// Returns the variables of a pod's container: those of the image, of the services and of the
-    /// manifest. A later one wins.
+    /// Returns the environment variables of a pod's container. Variables from the manifest have the
+    /// highest priority, followed by those that Kubernetes injects for services, and then those
+    /// from the container image.
     pub(super) fn environment(
         &self,
         image: &Image,
@@ -162,7 +166,8 @@ impl Manifests {
         secret.unwrap()["stringData"][key].as_str().unwrap().to_owned()
     }
 
-    /// Returns the variables by which Kubernetes describes its API server and the services.
+    /// Returns the environment variables that Kubernetes injects to describe its API server and the
+    /// services.
     fn links(&self) -> BTreeMap<String, String> {
         let api = json!({"metadata": {"name": "kubernetes"},
                          "spec": {"ports": [{"name": "https", "port": 443}]}});
@@ -172,7 +177,8 @@ impl Manifests {
         for (service, address) in own.chain([(&api, Network::hub())]) {
             let mut add = |name: &str, value: &str| {
                 let name = format!("{}_{name}", name_of(service)).to_uppercase().replace('-', "_");
-                // The first port of a service gives the variables that name no port.
+                // If a variable is set twice, keep the first value. For example, if a service has
+                // several ports, the variable `NAME_SERVICE_PORT` must be set to the first port.
                 links.entry(name).or_insert_with(|| value.to_owned());
             };
             add("service_host", &address.to_string());
@@ -193,7 +199,8 @@ impl Manifests {
     }
 }
 
-/// Replaces each `$(NAME)` by the value of a variable. An unknown name stays, and `$$` becomes `$`.
+/// Replaces each `$(NAME)` with the value of that variable. A reference to an unknown variable is
+/// left unchanged, and `$$` becomes `$`.
 fn expand(text: &str, known: &BTreeMap<String, String>) -> String {
     let fill = |part: &str| {
         let replace = |part: String, (name, value): (&String, &String)| {

@@ -1,5 +1,5 @@
-//! Builds the Debian package around the binary of the tests and checks its content. Also uses the
-//! completions and the man pages in it.
+//! Builds a Debian package that contains the test build of `tern`, and checks the package's
+//! contents. Also tests the package's shell completions and man pages.
 
 use std::fs;
 use std::path::Path;

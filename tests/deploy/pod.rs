@@ -1,5 +1,6 @@
-//! Runs one pod as a kubelet and a container engine would. The process has its own namespaces for
-//! network, mounts and host name. It sees only the image, read-only, and what is mounted into it.
+//! Runs one pod, imitating the work of a kubelet and a container engine. The pod's process runs in
+//! its own network namespace, mount namespace and UTS (host name) namespace. The pod's process can
+//! see only the container image, which is read-only, and the pod's mounts.
 //!
 //! Source: github.com/kubernetes/kubernetes, `pkg/volume/volume_linux.go`, for `fsGroup`.
 
@@ -21,7 +22,8 @@ use super::image::Image;
 use super::manifests::{Manifests, items, name_of};
 use super::output_of;
 
-/// Builds the container in the new namespaces, and then runs the remaining arguments.
+/// Shell script that sets up the container inside the new namespaces, and then executes its
+/// remaining arguments as a command.
 const ENGINE: &str = r#"
 root=$1 own=$2 volume=$3 at=$4 account=$5
 echo "$6" >/proc/sys/kernel/hostname
@@ -37,7 +39,7 @@ fi
 exec "$@"
 "#;
 
-/// What the machines of Kubernetes offer to each pod.
+/// The resources that the mock Kubernetes cluster provides to every pod.
 pub(super) struct Machines<'a> {
     pub(super) network: &'a Network,
     pub(super) image: &'a Image,
@@ -47,13 +49,14 @@ pub(super) struct Machines<'a> {
     pub(super) account: &'a Path,
 }
 
-/// A running pod. Its process is killed when this value is dropped.
+/// A running pod. The pod's process is killed when this value is dropped.
 pub(super) struct Pod {
     pub(super) name: String,
     pub(super) address: Ipv4Addr,
     /// The result of the last readiness probe.
     pub(super) is_ready: bool,
-    /// The volume, as the test sees it.
+    /// The path at which the test, which runs outside the container, can access the pod's storage
+    /// volume.
     pub(super) volume: PathBuf,
     socket: PathBuf,
     log: PathBuf,
@@ -65,7 +68,7 @@ pub(super) struct Pod {
 }
 
 impl Pod {
-    /// Starts a pod with the address of a host of the network.
+    /// Starts a pod on the given host of the test network, with that host's IP address.
     pub(super) fn start(machines: &Machines, manifests: &Manifests, name: &str, host: u8) -> Self {
         let (image, spec, address) = (machines.image, manifests.pod(), Network::host(host));
         let own = machines.folder.join(format!("{name}-at-{host}"));
@@ -119,7 +122,8 @@ impl Pod {
         }
     }
 
-    /// Runs the probes once. The test fails where a kubelet would restart the container.
+    /// Runs the container's Kubernetes health probes once. The test fails if the probe results
+    /// would make a kubelet restart the container.
     pub(super) fn probe(&mut self, manifests: &Manifests) {
         let (container, address) = (manifests.container(), self.address);
         let passes = |kind: &str| {
@@ -141,14 +145,15 @@ impl Pod {
         }
     }
 
-    /// Asks the node over its local socket. Returns null unless the node answers with status 200.
+    /// Sends a GET request to the node over its Unix socket. Returns null unless the node responds
+    /// with status 200.
     pub(super) fn get(&self, path: &str) -> Value {
         let answer = UnixStream::connect(&self.socket).ok().and_then(|stream| ask(stream, path));
         let body = answer.filter(|(status, _)| *status == 200).map(|(_, body)| body);
         body.and_then(|body| serde_json::from_str(&body).ok()).unwrap_or_default()
     }
 
-    /// Returns the state of the node's discovery, or null.
+    /// Returns the node's peer discovery status, or null if the request fails.
     pub(super) fn discovery(&self) -> Value {
         self.get("/api/v1/discovery")
     }
@@ -163,7 +168,8 @@ impl Pod {
         command
     }
 
-    /// Returns the ports at which the process listens on all addresses, like `1700/udp`.
+    /// Returns the ports that the process has bound to the wildcard address, in the form
+    /// `1700/udp`.
     pub(super) fn listening(&self) -> Vec<String> {
         let mut ports = Vec::new();
         for protocol in ["tcp", "udp"] {
@@ -171,7 +177,8 @@ impl Pod {
             for line in table.unwrap().lines() {
                 let local = line.split_whitespace().nth(1).unwrap().strip_prefix("00000000:");
                 let port = local.map(|port| u16::from_str_radix(port, 16).unwrap());
-                // The ports from 32,768 on belong to questions to the name server.
+                // Ignore ports from 32,768 upwards, which are the ephemeral source ports of DNS
+                // queries.
                 let port = port.filter(|port| *port < 32_768);
                 ports.extend(port.map(|port| format!("{port}/{protocol}")));
             }
@@ -179,12 +186,12 @@ impl Pod {
         ports
     }
 
-    /// Sends SIGTERM, which begins the deletion of a pod.
+    /// Sends SIGTERM, which is the first step in deleting a pod.
     pub(super) fn terminate(&self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
     }
 
-    /// Returns the exit status if the process has ended.
+    /// Returns the exit status if the process has exited.
     pub(super) fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().unwrap()
     }
@@ -204,7 +211,8 @@ impl Drop for Pod {
     }
 }
 
-/// Prepares the pod's volume. Returns its folder and its path in the container.
+/// Prepares the pod's volume. Returns the volume's path outside the container and its mount point
+/// inside the container.
 fn mount_volume(
     machines: &Machines,
     manifests: &Manifests,
@@ -212,7 +220,9 @@ fn mount_volume(
     own: &Path,
 ) -> (PathBuf, String) {
     let Some(mount) = items(&manifests.container()["volumeMounts"]).first() else {
-        // The engine makes a volume for the image's VOLUME, with the owner of the image's folder.
+        // If the manifest mounts no volume, a container engine creates one for the Dockerfile's
+        // `VOLUME` instruction. The new volume gets the same owner as its mount point in the
+        // container image.
         let (volume, at) = (own.join("volume"), &machines.image.volume);
         let model = fs::metadata(machines.image.root().join(&at[1..])).unwrap();
         fs::create_dir(&volume).unwrap();
@@ -221,7 +231,8 @@ fn mount_volume(
     };
     let claims = items(&manifests.workload()["spec"]["volumeClaimTemplates"]);
     let claim = claims.iter().find(|claim| mount["name"] == name_of(claim)).unwrap();
-    // A new file system belongs to root, and is not empty.
+    // Imitate a freshly formatted file system, which is owned by root and already contains
+    // `lost+found`.
     let volume = machines.folder.join(format!("{}-{name}", name_of(claim)));
     fs::create_dir_all(volume.join("lost+found")).unwrap();
     let security = &manifests.pod()["securityContext"];
@@ -238,7 +249,7 @@ fn mount_volume(
     (volume, mount["mountPath"].as_str().unwrap().to_owned())
 }
 
-/// Sends a GET request. Returns the status and the body of the answer.
+/// Sends a GET request. Returns the status and the body of the response.
 pub(super) fn ask(mut stream: impl Read + Write, path: &str) -> Option<(u16, String)> {
     let request = format!("GET {path} HTTP/1.1\r\nHost: tern\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).ok()?;

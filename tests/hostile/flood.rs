@@ -1,6 +1,7 @@
 //! Opens three times as many MQTT connections as the server allows. No connection sends a CONNECT.
 //!
-//! The server starts with the usual limit of 1,024 open files, and must raise this limit by itself.
+//! The server starts with the usual limit of 1,024 open files, and must raise this limit
+//! automatically.
 
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::PermissionsExt;
@@ -17,8 +18,8 @@ use super::{Counters, Picture, SOON, counted, local, open_files, seen, server_as
 const HALF_OPEN: usize = 15_000;
 /// The default of the setting `mqtt.connections_max`.
 const LIMIT: usize = 5_000;
-/// Number of files that this process and the server need in addition to the connections of the
-/// test.
+/// Number of file descriptors to set aside for uses other than the test's connections, both in this
+/// process and in the server.
 const SPARE: usize = 1_000;
 /// Number of threads that open connections.
 const HANDS: u8 = 4;
@@ -37,8 +38,8 @@ fn affordable() -> usize {
     many
 }
 
-/// Opens connections from other addresses than 127.0.0.1. The ports on 127.0.0.1 stay free for the
-/// servers of other tests.
+/// Opens connections from source addresses other than 127.0.0.1. Thousands of connections would
+/// otherwise use up the ports on 127.0.0.1, which other tests need for their servers.
 fn open(to: SocketAddr, count: usize) -> Vec<TcpStream> {
     let opens = move |hand: u8| {
         let source = SocketAddr::from(([127, 0, 0, 2 + hand], 0));
@@ -84,9 +85,10 @@ fn fifteen_thousand_half_open_connections_against_five_thousand() {
         if closed && refused(&Counters::read(&tern)) > at {
             return Some(());
         }
-        // The server closes connections after ten seconds without CONNECT. On a slow machine, the
-        // server may already have closed some connections. The test therefore replaces the oldest
-        // connections by new ones.
+        // The server closes connections after ten seconds without CONNECT. On a slow machine, some
+        // connections might already have timed out, leaving the server below its connection limit.
+        // Replace the oldest connections with fresh ones, so that the server reaches its connection
+        // limit again.
         flood.drain(..LIMIT);
         flood.extend(open(tern.mqtt(), LIMIT));
         opened += LIMIT;
@@ -108,8 +110,8 @@ fn fifteen_thousand_half_open_connections_against_five_thousand() {
     before.compare(&tern, 96 * 1_024);
 }
 
-/// Checks that the server accepts new clients after the flood, and has counted each closed
-/// connection by its reason.
+/// Checks that the server accepts new clients after the flood, and that its metrics record why each
+/// connection was closed.
 fn all_is_well_again(tern: &Tern, red: &Tenant, opened: usize, files: usize) {
     eventually("the flood's files are closed", SOON, || {
         (open_files(tern) <= files + 20).then_some(())

@@ -1,4 +1,4 @@
-//! Sends HTTP requests that are too large, too slow, for unknown paths, or not allowed.
+//! Sends HTTP requests that are too large, too slow or unauthorized, or that name unknown paths.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -10,23 +10,23 @@ use tests::{Tern, eventually};
 use super::{Counters, Picture, SOON, counted, local, resident_kib, seen, server};
 
 const REFUSED: &str = "tern_http_refused_total";
-/// Longest body that the server accepts, in bytes.
+/// Maximum size of a request body that the server accepts, in bytes.
 const BODY_MAX: usize = 1 << 20;
 const IDLE: usize = 1_000;
 /// The default of the setting `http.connections_max`.
 const LIMIT: usize = 1_024;
-/// The server's time limits for the header and the body of a request. On a busy machine, the server
-/// can take twice as long.
+/// The server's timeouts for receiving the headers and the body of a request. On a busy machine,
+/// the test allows the server up to twice as long to close the connection.
 const HEAD_TIME: Duration = Duration::from_secs(30);
 const BODY_TIME: Duration = Duration::from_secs(20);
 
-/// Sends raw bytes as an HTTP request. Returns the HTTP status and the whole answer. The status is
-/// 0 if there is no answer.
+/// Sends raw bytes as an HTTP request. Returns the HTTP status and the whole response. The status
+/// is 0 if there is no response.
 fn raw(to: SocketAddr, request: &[u8]) -> (u16, String) {
     let mut stream = TcpStream::connect(to).expect("HTTP is served");
     stream.set_read_timeout(Some(SOON)).unwrap();
-    // An error is ignored, because the server can close the connection before it has received all
-    // bytes.
+    // Write errors are ignored, because the server might close the connection before it has
+    // received all the bytes.
     let _ = stream.write_all(request);
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer);
@@ -66,8 +66,9 @@ fn requests_that_are_too_large_too_slow_or_not_allowed() {
         eventually(case, SOON, || (Counters::read(&tern).get(REFUSED, reason) >= 1).then_some(()));
         seen(&tern, "http", &reason.replace('_', " "));
     }
-    // Do this check last, because the server closes idle connections while the check runs. The slow
-    // requests have no complete header, so the server would close them as idle connections.
+    // The `idle` test case makes the server close idle connections, so it must run last. A
+    // connection that is still sending its headers also counts as idle. The slow connections above
+    // would be closed as idle before they could trigger the request timeouts that they test.
     idle(&tern);
     let first = resident_kib(&tern);
     idle(&tern);
@@ -76,8 +77,9 @@ fn requests_that_are_too_large_too_slow_or_not_allowed() {
     before.compare(&tern, 64 * 1_024);
 }
 
-/// Sends a request that the server must answer with the HTTP status `status`. The server must add
-/// one to its counter for `reason`, and show the refusal in `tern watch`.
+/// Sends a request that the server must reject with the given HTTP status. The server must count
+/// the rejected request in its metrics under the given `reason` label, and report it in
+/// `tern watch`.
 fn is_refused(tern: &Tern, case: &str, request: &[u8], status: u16, reason: &str) -> String {
     let expected = Counters::read(tern).get(REFUSED, reason) + 1;
     let (told, answer) = raw(tern.http(), request);
@@ -182,7 +184,7 @@ fn not_allowed(tern: &Tern) {
     }
 }
 
-/// The server refuses invalid requests even from an administrator.
+/// The server rejects invalid requests even from an administrator.
 fn nonsense(tern: &Tern, token: &str) {
     let head = format!("Authorization: Bearer {token}\r\n");
     let deep = format!(r#"{{"tenant":{}}}"#, "[".repeat(100_000));
@@ -208,14 +210,15 @@ fn nonsense(tern: &Tern, token: &str) {
     for line in ["GET /api/tenants?limit=x", "GET /api/tenants/%FF"] {
         is_refused(tern, line, &request(line, &head, ""), 400, "invalid_argument");
     }
-    // A request for an unknown device is harmless, so `tern watch` does not show it.
+    // `tern watch` does not report a request for a nonexistent device, because such a request is an
+    // ordinary use of the API.
     let line = "GET /api/devices/..%2f..%2fetc%2fpasswd";
     let (status, answer) = raw(tern.http(), &request(line, &head, ""));
     assert!([400, 404].contains(&status) && !answer.contains("root:"), "{status} {answer}");
 }
 
-/// Idle connections can use up the whole connection limit. The server closes some idle connections
-/// when other clients connect.
+/// Idle connections can use up the whole connection limit. When the connection limit is reached,
+/// the server closes idle connections to make room for new clients.
 fn idle(tern: &Tern) {
     let mut held: Vec<_> = (0..IDLE).map(|_| TcpStream::connect(tern.http()).unwrap()).collect();
     assert_eq!(tern.get("/health/ready").map(|(status, _)| status), Some(200), "{IDLE} idle ones");
@@ -245,10 +248,11 @@ fn slow_body(to: SocketAddr) -> JoinHandle<(Duration, String)> {
     slow(to, head.as_bytes().to_vec())
 }
 
-/// Sends the beginning of a request, followed by single bytes until the server closes the
+/// Sends the beginning of a request, and then sends one byte at a time until the server closes the
 /// connection.
 ///
-/// * Returns the duration of the connection, and the server's answer.
+/// * The thread's result is a pair: the lifetime of the connection, and the text of the server's
+///   response.
 fn slow(to: SocketAddr, begin: Vec<u8>) -> JoinHandle<(Duration, String)> {
     std::thread::spawn(move || {
         let mut stream = TcpStream::connect(to).expect("HTTP is served");

@@ -1,5 +1,6 @@
-//! Connects MQTT clients that break the protocol, use wrong credentials, request topics of other
-//! accounts, or do not read. Source: MQTT 5.0 §2 to §4.13, and the same sections of MQTT 3.1.1.
+//! Connects MQTT clients that violate the protocol, use wrong credentials, access other accounts'
+//! topics, or never read from their socket. Source: MQTT 5.0 §2 to §4.13, and the same sections of
+//! MQTT 3.1.1.
 
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use super::{Counters, Picture, counted, resident_kib, seen, server};
 
 const CLOSED: &str = "tern_mqtt_closed_total";
 const REFUSED: &str = "tern_mqtt_refused_total";
-/// A flood consists of [`MESSAGES`] messages of [`PAYLOAD`] bytes. The messages of a flood have a
-/// total size of 40 MB.
+/// A flood consists of [`MESSAGES`] messages of [`PAYLOAD`] bytes. Together, these messages add up
+/// to 40 MB.
 const PAYLOAD: usize = 100_000;
 const MESSAGES: usize = 400;
 
@@ -40,7 +41,7 @@ impl Tenant {
         (&self.name, &self.password)
     }
 
-    /// Returns an application topic that only the test uses, and not the server.
+    /// Returns a topic under the application's prefix. The server itself never uses this topic.
     pub(super) fn topic(&self) -> String {
         format!("application/{}/talk", self.application)
     }
@@ -51,8 +52,9 @@ fn clients_that_break_the_protocol_or_do_not_read() {
     let tern = server();
     let (red, blue) = (Tenant::add(&tern, "red"), Tenant::add(&tern, "blue"));
     let before = Picture::of(&tern);
-    // The clients `silent` and `begins` never send a complete CONNECT. The server waits ten seconds
-    // for a complete CONNECT, while the other tests run.
+    // Open two connections that never complete a CONNECT: one sends nothing, and the other sends
+    // only the first 20 bytes. The other test cases run while the server's ten-second CONNECT
+    // timeout elapses.
     let mut silent = Peer::open(tern.mqtt());
     let mut begins = Peer::open(tern.mqtt());
     begins.send(&connect(4, "begins", Some(red.account()), &[])[..20]);
@@ -81,8 +83,8 @@ fn clients_that_break_the_protocol_or_do_not_read() {
     before.compare(&tern, 48 * 1_024);
 }
 
-/// Sends bytes as an MQTT client. The server must close the connection, count the reason once, and
-/// show the address of the client.
+/// Sends bytes as an MQTT client. The server must close the connection, increment its counter for
+/// `reason` by one, and show the client's address in `tern watch`.
 fn is_thrown_out(tern: &Tern, case: &str, mut peer: Peer, bytes: &[u8], reason: &str) {
     let expected = Counters::read(tern).get(CLOSED, reason) + 1;
     peer.send(bytes);
@@ -164,16 +166,17 @@ fn broken_after_connect(tern: &Tern, red: &Tenant) {
     );
 }
 
-/// Clients can announce a long message but send almost nothing. The server must not reserve memory
-/// for a message that was only announced.
+/// A client can declare a large packet length and then send almost no data. The server must not
+/// allocate memory for packet data that has not arrived yet.
 fn a_length_that_is_only_told(tern: &Tern, red: &Tenant) {
     let before = resident_kib(tern);
     let told: Vec<_> = (0..200)
         .map(|number| {
             let id = format!("told-{number}");
             let mut peer = Peer::accepted(tern.mqtt(), 4, &id, red.account());
-            // This length is just below the limit of 1 MiB, so the server waits for the rest of the
-            // message.
+            // The declared length is just below the 1 MiB limit. The server accepts a packet of
+            // this length, so it waits for the rest of the packet instead of closing the
+            // connection.
             peer.send(&[0x30, 0xF0, 0xFF, 0x3F, 0, 1]);
             peer
         })
@@ -185,8 +188,8 @@ fn a_length_that_is_only_told(tern: &Tern, red: &Tenant) {
 }
 
 fn nobody_without_an_account(tern: &Tern, red: &Tenant) {
-    // These codes mean a wrong user name or password: return code 4 in MQTT 3.1.1, and 0x86 in MQTT
-    // 5.0. The server does not say whether the user name or the password is wrong.
+    // The CONNACK code for "bad user name or password" is 4 in MQTT 3.1.1 and 0x86 in MQTT 5.0. The
+    // server does not reveal which of the two credentials is wrong.
     for (level, code) in [(4, 4), (5, 0x86)] {
         for (case, account) in [
             ("anonymous", None),
@@ -207,8 +210,9 @@ fn nobody_without_an_account(tern: &Tern, red: &Tenant) {
     }
 }
 
-/// The account `red` is not allowed to subscribe or publish in the application of the account
-/// `blue`. No account is allowed to publish events, not even in its own application.
+/// An MQTT account must not be able to use another application's topics, whether by subscribing or
+/// by publishing. Only the server can publish to the `event/` topics; an account cannot, even
+/// within the application that it belongs to.
 fn what_is_not_theirs(tern: &Tern, red: &Tenant, blue: &Tenant) {
     let mut hears = Peer::accepted(tern.mqtt(), 4, "hears", blue.account());
     hears.send(&subscribe(1, "application/#", 1));
@@ -232,8 +236,8 @@ fn what_is_not_theirs(tern: &Tern, red: &Tenant, blue: &Tenant) {
         "$SYS/broker".to_owned(),
         "elsewhere".to_owned(),
     ] {
-        // MQTT 3.1.1 has no refusal for a PUBLISH, so the server acknowledges the message and drops
-        // it.
+        // MQTT 3.1.1 has no way to reject a PUBLISH, so the server acknowledges the message and
+        // drops it.
         red_peer.send(&publish(topic.as_bytes(), Some(7), down));
         assert_eq!(red_peer.read(), Some((0x40, vec![0, 7])), "{topic}");
         seen(tern, "mqtt", &format!("red/speaks may not publish on {topic}"));
@@ -262,8 +266,8 @@ fn what_is_not_theirs(tern: &Tern, red: &Tenant, blue: &Tenant) {
     }
 }
 
-/// A subscriber that never reads costs the server only limited memory, and delays neither the
-/// publisher nor other subscribers.
+/// A subscriber that never reads from its socket uses only a bounded amount of server memory, and
+/// delays neither the publisher nor other subscribers.
 fn one_that_does_not_read(tern: &Tern, red: &Tenant, slow: &mut Peer) {
     slow.send(&subscribe(1, &red.topic(), 0));
     assert_eq!(slow.read(), Some((0x90, vec![0, 1, 0])));
@@ -283,8 +287,9 @@ fn one_that_does_not_read(tern: &Tern, red: &Tenant, slow: &mut Peer) {
     assert!(grown < 24 * 1_024, "40 MB for one who does not read: {grown} KiB kept");
     let dropped = Counters::read(tern).get(REFUSED, "slow_reader_qos0");
     assert!(dropped >= 200, "{dropped} of {MESSAGES} messages counted as dropped");
-    // One slow client may be counted several times, because the kernel enlarges its buffer and then
-    // accepts more data.
+    // One client might increment the `slow_reader` counter several times. When the kernel enlarges
+    // the socket's buffer, the server can write again. The socket's buffer then fills up again, and
+    // the server counts the same client as a slow reader once more.
     let told = Counters::read(tern).get(REFUSED, "slow_reader");
     assert!((1..=20).contains(&told), "{told} times told of one client that does not read");
     seen(tern, "mqtt", "red/slow does not read");

@@ -1,5 +1,5 @@
-//! Sends datagrams that no packet forwarder sends. Source: PROTOCOL.TXT §3-§6 (packet_forwarder
-//! 4.0.1).
+//! Sends datagrams that a real packet forwarder would never send. Source: PROTOCOL.TXT §3-§6
+//! (packet_forwarder 4.0.1).
 
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
@@ -13,9 +13,9 @@ use super::{Counters, Picture, SOON, counted, local_json, resident_kib, seen, se
 const GATEWAY: [u8; 8] = [0xA8, 0x40, 0x41, 0xFF, 0xFE, 0x00, 0x00, 0x01];
 const REFUSED: &str = "tern_gateway_refused_total";
 const FLOOD: usize = 16_000;
-/// Lengths of a PHYPayload in bytes, near the limits of the frame types.
+/// PHYPayload lengths in bytes, chosen to lie near the size limits of the frame types.
 const LENGTHS: [usize; 13] = [1, 4, 5, 11, 12, 13, 19, 23, 24, 33, 64, 254, 255];
-/// Limit on the unregistered gateways that the server remembers for each port.
+/// Maximum number of unregistered gateways that the server remembers for each port.
 const UNKNOWN_MAX: usize = 256;
 
 fn head(version: u8, kind: u8, gateway: [u8; 8]) -> Vec<u8> {
@@ -41,7 +41,7 @@ fn rxpk(phy_payload: &[u8]) -> String {
     format!(r#"{{"tmst":1000,"chan":0,"rfch":1,{radio},{rest}}}"#)
 }
 
-/// Returns a valid frame in which a part of the JSON text is replaced.
+/// Builds a valid PUSH_DATA datagram with one frame, and then replaces part of its JSON text.
 fn bent(from: &str, to: &str) -> Vec<u8> {
     let good = rxpk(&[0x40; 20]);
     let bad = good.replacen(from, to, 1);
@@ -49,8 +49,8 @@ fn bent(from: &str, to: &str) -> Vec<u8> {
     push(&format!(r#"{{"rxpk":[{bad}]}}"#))
 }
 
-/// Returns the test cases. Each case has a name, a datagram, and the reason under which the server
-/// counts the datagram.
+/// Returns the test cases. Each case consists of a name, a datagram, and the expected rejection
+/// reason. The server must report that reason as a label in its metrics.
 fn cases() -> Vec<(&'static str, Vec<u8>, &'static str)> {
     let full = |body: &[u8]| {
         let mut bytes = datagram(0, body);
@@ -101,7 +101,7 @@ fn heads() -> Vec<(&'static str, Vec<u8>, &'static str)> {
     ]
 }
 
-/// Opens the socket of a gateway, and connects it to the server.
+/// Opens a UDP socket that acts as a gateway, and connects the socket to the server.
 fn gateway(tern: &Tern) -> UdpSocket {
     let socket = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
     socket.connect(tern.udp()).unwrap();
@@ -109,7 +109,7 @@ fn gateway(tern: &Tern) -> UdpSocket {
     socket
 }
 
-/// Sends PULL_DATA until the server answers.
+/// Sends PULL_DATA until the server responds with a PULL_ACK.
 fn is_served(socket: &UdpSocket) {
     let mut answer = [0; 16];
     eventually("PULL_ACK", SOON, || {
@@ -170,7 +170,7 @@ fn each_is_counted_and_shown(tern: &Tern, socket: &UdpSocket) {
 }
 
 /// Sends frames with every value of the first byte (MHDR) and with several lengths. Each datagram
-/// contains eight frames, as with real packet forwarders.
+/// contains eight frames, like a full datagram from a real packet forwarder.
 fn every_mhdr(tern: &Tern, socket: &UdpSocket) {
     let refused = |counters: &Counters| counters.sum("tern_uplinks_refused_total");
     let before = Counters::read(tern);
@@ -186,7 +186,8 @@ fn every_mhdr(tern: &Tern, socket: &UdpSocket) {
             socket.send(&push(&format!(r#"{{"rxpk":[{}]}}"#, frames.join(",")))).unwrap();
         }
         frames += 256;
-        // Wait after the frames of each length, so that the kernel drops no datagram.
+        // Wait until the server's metrics include this whole batch before sending the next batch,
+        // so that the socket buffer does not overflow.
         let expected = refused(&before) + frames;
         let mut seen = 0;
         eventually(&format!("{length} bytes: each MHDR counted"), SOON, || {
@@ -204,12 +205,13 @@ fn every_mhdr(tern: &Tern, socket: &UdpSocket) {
     seen(tern, "join", "unknown DevEUI");
 }
 
-/// Sends the datagrams of all cases again and again: 16,000 datagrams in one or two seconds.
+/// Floods the server with 16,000 invalid datagrams in one or two seconds. The function cycles
+/// through a fixed list of datagrams.
 ///
 /// * Returns the resident memory of the server after the flood, in KiB.
 fn flood(tern: &Tern, socket: &UdpSocket) -> u64 {
-    // Leave out the largest cases, because this test floods the server with many datagrams, not
-    // with many bytes.
+    // Skip the largest datagrams, because this test is about the number of datagrams, not the
+    // number of bytes.
     let cases: Vec<_> = cases().into_iter().filter(|(_, bytes, _)| bytes.len() < 2_000).collect();
     let (before, lost) = (Counters::read(tern).sum(REFUSED), dropped(tern));
     let began = Instant::now();
@@ -221,8 +223,10 @@ fn flood(tern: &Tern, socket: &UdpSocket) -> u64 {
         }
     }
     let took = began.elapsed();
-    // On the loopback interface, the kernel drops a datagram at once or not at all. Count the
-    // dropped datagrams before `is_served`, because this function can cause further drops.
+    // On the loopback interface, the kernel delivers or drops a datagram during the `send` call.
+    // The kernel's drop count is therefore up to date as soon as the last `send` call returns. Read
+    // the drop count before calling `is_served`. The `is_served` check sends its own PULL_DATA
+    // datagrams, which would distort the drop count if the kernel dropped any.
     let lost = dropped(tern) - lost;
     is_served(socket);
     let mut accounted = 0;
@@ -232,14 +236,15 @@ fn flood(tern: &Tern, socket: &UdpSocket) -> u64 {
     });
     assert_eq!(accounted, FLOOD as u64, "each datagram is counted once");
     println!("{FLOOD} in {took:?}, {lost} dropped by the kernel");
-    // The next line of `tern watch` says how many lines the command has left out.
+    // When `tern watch` resumes its output after the flood, it reports how many lines it
+    // suppressed.
     is_shown_again(tern, socket);
     seen(tern, "gateway", "more lines of this kind were not shown");
     resident_kib(tern)
 }
 
-/// Sends empty datagrams until `tern watch` shows a line for one of them. The command shows at most
-/// 50 lines per second, so it leaves out lines during a flood.
+/// Sends empty datagrams until `tern watch` shows a line for one of them. `tern watch` shows at
+/// most 50 lines per second, so it suppresses lines during a flood.
 fn is_shown_again(tern: &Tern, socket: &UdpSocket) {
     let shown = || local_json(tern, &format!("/api/v1/watch?after={}", u32::MAX))["next"].clone();
     let before = shown();
@@ -251,8 +256,8 @@ fn is_shown_again(tern: &Tern, socket: &UdpSocket) {
     });
 }
 
-/// Sends frames from thousands of unregistered gateways. The server counts all frames, but lists
-/// only a limited number of unregistered gateways.
+/// Sends frames from thousands of unregistered gateways. The server's list of unregistered gateways
+/// has a size limit. The metrics must still count every frame, even after that list is full.
 fn unknown_gateways(tern: &Tern, socket: &UdpSocket) {
     const GATEWAYS: u16 = 5_000;
     let unregistered =

@@ -12,7 +12,7 @@ pub(super) fn text(text: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Encodes an MQTT packet with its remaining length.
+/// Encodes an MQTT packet: the first byte, then the Remaining Length field, then the body.
 pub(super) fn packet(first: u8, body: &[u8]) -> Vec<u8> {
     let mut bytes = vec![first];
     let mut rest = body.len();

@@ -1,5 +1,6 @@
-//! Compares the replicated state with the model, by calling the functions that read the state. Also
-//! checks that the state reports each of its changes.
+//! Compares the replicated state with the fuzzer's reference model, using the state's query
+//! methods. This module also checks the notifications (`Change` values) that tell a node what a log
+//! entry has modified.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -15,14 +16,15 @@ use store::{Change, Event, EventRow, Id, Member, Pointer, SessionSlot, State};
 use super::model::Model;
 use super::names::{address, application, profile, tenant};
 
-/// Checks that every function that reads `state` returns the same result as `model`.
+/// Checks that the results of all queries on `state` match the reference model.
 pub(super) fn same(model: &Model, state: &State) {
     assert_eq!(state.now(), model.now);
     assert_eq!(state.ticks(), model.ticks);
     assert_eq!(state.feature_level(), model.level);
     assert_eq!(state.cluster().map(|cluster| cluster.id), model.cluster);
     assert_eq!(state.next_event(), model.row_count + 1, "rows are numbered without a gap");
-    // The model does not know which frames wait at the members.
+    // Ignore the fields that track a member's buffered uplinks, because the reference model does
+    // not predict them.
     let known = |one: &Member| Member { settled: None, cleaned_at: None, ..one.clone() };
     let members: BTreeMap<_, _> = state.members().map(|(id, one)| (id, known(one))).collect();
     equal("members", members.iter().map(|(id, one)| (*id, one)).collect(), &model.members);
@@ -75,8 +77,8 @@ fn rights(state: &State) -> BTreeMap<(Id, Id), &TenantUser> {
     (0..2).map(tenant).flat_map(of).collect()
 }
 
-/// Returns the session without the values that MAC requests can change. The crate `mac` has its own
-/// tests for the effects of MAC requests.
+/// Copies the session and clears every field that a MAC request can change. The `mac` crate has its
+/// own tests for the effects of MAC requests.
 fn without_negotiation(session: &DeviceSession) -> DeviceSession {
     DeviceSession {
         rx1_delay_s: 0,
@@ -121,8 +123,8 @@ fn devices(model: &Model, state: &State) {
     assert_eq!(state.device_count(), model.devices.len());
 }
 
-/// Checks that the state's indexes give the same names, lists and counts as a search through all
-/// objects.
+/// Checks that lookups through the state's indexes return the same names, lists and counts as a
+/// full scan.
 fn owners(model: &Model, state: &State) {
     for tenant in (0..2).map(tenant) {
         let seen: BTreeSet<Id> = state.applications_of(tenant).map(|one| one.id).collect();
@@ -155,7 +157,7 @@ fn owners(model: &Model, state: &State) {
     }
 }
 
-/// Checks that the state finds exactly the right sessions for each DevAddr.
+/// Checks that a lookup by DevAddr returns exactly the sessions that use that address.
 fn addresses(state: &State) {
     for dev_addr in (0..4).map(address) {
         let mut wanted = Vec::new();
@@ -202,8 +204,8 @@ fn sessions(model: &Model, state: &State) {
     assert!(state.retained_messages().count() <= RETAINED_MAX);
 }
 
-/// Checks that the state keeps each MQTT message exactly as long as it is in the queue of a
-/// session.
+/// Checks that an MQTT message stays in the replicated state if and only if it is in some session's
+/// queue.
 fn messages(model: &Model, state: &State) {
     let mut places: BTreeMap<u64, u32> = BTreeMap::new();
     for place in model.sessions.values().flat_map(|session| session.queue.values()) {
@@ -219,8 +221,9 @@ fn messages(model: &Model, state: &State) {
     assert!(state.message(u64::try_from(model.messages.len()).expect("few") + 1).is_none());
 }
 
-/// Returns an event row without the parts that the model does not know: its identifier and texts
-/// for people.
+/// Returns a copy of an event log row without the parts that the reference model cannot predict.
+/// The row's ID is unpredictable, so it is replaced with `Id::default()`. If the row holds an
+/// `Event::Log`, the event's `description` and `context` fields are cleared.
 pub(super) fn plain(row: &EventRow) -> EventRow {
     let event = match &row.event {
         Event::Log { level, code, description, .. } => {
@@ -251,7 +254,7 @@ pub(super) fn untouched(before: &State, after: &State) {
     }
 }
 
-/// Checks that `changes` contains every change that can require a reaction of a node.
+/// Checks that `changes` lists every state modification that nodes might need to react to.
 pub(super) fn changes_are_named(before: &State, after: &State, changes: &[Change]) {
     let named = |change: Change| {
         assert!(changes.contains(&change), "not reported: {change:?}");
@@ -281,7 +284,7 @@ pub(super) fn changes_are_named(before: &State, after: &State, changes: &[Change
     client_changes_are_named(before, after, changes);
 }
 
-/// Returns the keys whose values differ, and the keys that only one of the two maps contains.
+/// Returns each key that has different values in the two maps or appears in only one map.
 fn differing<K: Ord + Clone, T: PartialEq>(
     old: BTreeMap<K, &T>,
     new: BTreeMap<K, &T>,
@@ -290,8 +293,8 @@ fn differing<K: Ord + Clone, T: PartialEq>(
     keys.into_iter().filter(move |key| old.get(key) != new.get(key))
 }
 
-/// Returns the parts of a device on which a node's decrypted keys depend: the registration, the
-/// keys, and the existing sessions.
+/// Returns a device's registration data, keys and sessions, for comparison. If any of these change,
+/// a node must refresh its decrypted copy of the device's keys.
 fn identity(device: &Device) -> impl PartialEq {
     let sessions = [&device.session, &device.pending_session].map(|session| {
         session.as_ref().map(|session| (session.epoch, session.dev_addr, session.keys.clone()))
@@ -339,8 +342,8 @@ fn client_changes_are_named(before: &State, after: &State, changes: &[Change]) {
     for old in before.client_sessions() {
         let new = after.client_session(&old.client_id).filter(|new| new.fence == old.fence);
         match new {
-            // If a clean start ends a session whose client is not connected, the log reports no
-            // `Change`.
+            // An MQTT client can discard its old session by connecting with Clean Start. If the old
+            // session had no connection, no node needs to be notified.
             None => assert!(old.node.is_none() || fence_named(old.fence), "{} lost", old.client_id),
             Some(new) => {
                 let (client_id, same_node) = (new.client_id.clone(), old.node == new.node);

@@ -1,7 +1,9 @@
-//! Checks a whole history for events that are repeated or out of order. The checks cover accepted
-//! uplinks, nonces of joins, granted downlink counter values, and sent queue items (S1, S4, S5, S8
-//! in docs/invariants.md). The checks use only commands, replies and event rows, not the state
-//! itself. The checks therefore also find an error that the state and the model have in common.
+//! Checks that the state machine never repeats or reorders an operation during a fuzz run. For
+//! example, an uplink must not be accepted twice. The checks cover uplinks, OTAA nonces, downlink
+//! frame counters and queued downlinks. See S1, S4, S5 and S8 in docs/invariants.md. The checks
+//! look at commands, replies and the event log, rather than at the contents of the replicated
+//! state. The checks do not rely on the reference model's predictions, because the model might have
+//! the same bug as the state machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,35 +15,41 @@ use store::{Command, Event, EventRow, Id, Proposal, Reply, State};
 
 use super::model::Model;
 
-/// Identifies a downlink counter value: device, sealed keys, whether the counter is AFCntDown, and
-/// value.
+/// A downlink frame counter, together with the device and the session keys that it belongs to. The
+/// tuple holds the DevEUI, the encrypted session keys, whether the counter is AFCntDown, and the
+/// counter value.
 type Numbered = (DevEui, Box<[u8]>, bool, u32);
 
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// The first reply to each request.
+    /// The reply to each request, kept so that retries can be recognised.
     replies: BTreeMap<RequestId, Reply>,
     readings: BTreeSet<(DevEui, SessionEpoch, u32)>,
-    /// The node and the epoch of each granted downlink counter value.
+    /// Records which node reserved each downlink frame counter. The map stores the node's ID and
+    /// the `home_epoch` that the device had when the node reserved the counter. A device's
+    /// `home_epoch` increases whenever a different node becomes responsible for the device.
     grants: BTreeMap<Numbered, (NodeId, u32)>,
     dev_nonces: BTreeSet<(DevEui, JoinEui, DevNonce)>,
     join_nonces: BTreeMap<DevEui, u32>,
-    /// Items that wait in the downlink queue, numbered in the order of arrival.
+    /// The items waiting in each device's downlink queue, numbered in order of arrival.
     waiting: BTreeMap<(DevEui, Id), usize>,
     handed_out: BTreeMap<DevEui, usize>,
     fence: u64,
     rows: BTreeSet<Id>,
-    /// The time at which each event row was written. Index 0 is the first row of the history.
+    /// The time at which each row of the event log was written, oldest first. This list also
+    /// includes rows that the state machine has already deleted.
     row_times: Vec<RowTime>,
     first_row: u64,
 }
 
-/// The state time and the leader ticks at which an event row was written.
+/// The time at which a row was added to the event log, as both wall-clock time and monotonic time.
 #[derive(Clone, Copy, Debug)]
 struct RowTime {
     wall: WallTime,
-    /// Leader ticks in microseconds; `None` while the feature level is below 5. When the level
-    /// rises to 5, all earlier rows get the current ticks.
+    /// The cluster's age in microseconds, measured with the monotonic clock of whichever node is
+    /// Raft leader. `None` while the cluster's feature level (its log format version) is below 5.
+    /// When the cluster is upgraded to feature level 5, the age of every existing event log row
+    /// restarts at zero.
     ticks: Option<u64>,
 }
 
@@ -64,7 +72,8 @@ impl Ledger {
     pub(super) fn note(&mut self, proposal: &Proposal, reply: &Reply, model: &Model) {
         let first = self.replies.get(&proposal.request);
         if first == Some(reply) {
-            // The log has returned the first reply again, so the retry has changed nothing.
+            // This proposal is a retry. The state machine answers a retry with the original reply,
+            // and does not execute the command again.
             return;
         }
         self.replies.insert(proposal.request, reply.clone());
@@ -103,7 +112,9 @@ impl Ledger {
         }
     }
 
-    /// Updates the expected queue items and nonces after an operator's command has succeeded.
+    /// Records the effects of a successful operator command. Tracks the downlinks that the command
+    /// adds to or removes from a queue. Also forgets the recorded DevNonces after a command that
+    /// might make them valid again, such as `FlushDevNonces`.
     fn note_done(&mut self, command: &Command) {
         match command {
             Command::Enqueue { dev_eui, item } => {
@@ -117,9 +128,10 @@ impl Ledger {
             | Command::DeleteDeviceKeys(dev_eui)
             | Command::DeleteDevice(dev_eui) => self.forget_nonces(Some(*dev_eui)),
             Command::DeleteApplication(_) | Command::DeleteTenant(_) => self.forget_nonces(None),
-            // This command can switch off the rule that DevNonces must rise. If DevNonces must
-            // rise, the state stores only the highest one. If the rule is switched off, the state
-            // can accept an old DevNonce a second time.
+            // Updating a device or its profile might disable the rule that DevNonces must increase.
+            // Under this rule, the state machine remembers only a device's highest DevNonce.
+            // Without the rule that DevNonces must increase, the state machine might accept an old
+            // DevNonce again.
             Command::PutDevice(put) => self.forget_nonces(Some(put.value.dev_eui)),
             Command::PutDeviceProfile(_) => self.forget_nonces(None),
             _ => {}
@@ -142,8 +154,9 @@ impl Ledger {
         }
     }
 
-    /// Records a queue item that the log has assigned to a downlink. Checks that each item is
-    /// assigned only once, and in the order of arrival.
+    /// Records that the state machine has picked an item from the device's downlink queue for
+    /// transmission. Checks that queue items are picked in order of arrival, and that no item is
+    /// picked twice.
     fn note_handed_out(&mut self, dev_eui: DevEui, item: &HandedOut) {
         let queued = self.waiting.remove(&(dev_eui, Id(item.item_id)));
         let queued = queued.expect("an item that waits");
@@ -151,16 +164,16 @@ impl Ledger {
         assert!(before.is_none_or(|before| before < queued), "an item overtook another");
     }
 
-    /// Records an event row. Each row must have a unique identifier. Join events are not checked
-    /// here, because their DevNonces are checked instead.
+    /// Records a new row of the event log. Each row must have a unique identifier. Join events are
+    /// exempt from this check, because duplicate joins are detected by their DevNonce.
     pub(super) fn note_row(&mut self, row: &EventRow, state: &State) {
         self.row_times.push(RowTime::now(state));
         let is_join = matches!(row.event, Event::Join { .. });
         assert!(is_join || self.rows.insert(row.id), "two rows with one id: {row:?}");
     }
 
-    /// Checks that the state deletes old event rows, but never the newest rows. Each deletion
-    /// covers about an hour of event rows.
+    /// Checks that old rows are deleted from the event log, and that the newest rows are always
+    /// kept. Rows are deleted in batches, and each batch holds about an hour's worth of events.
     pub(super) fn note_dropped(&mut self, state: &State, drop_below: Option<u64>) {
         let first = state.first_event();
         let before = core::mem::replace(&mut self.first_row, first);

@@ -1,19 +1,23 @@
-//! Reads bytes as a history of the replicated state. A history contains commands of every kind,
-//! retries, leaders whose clocks jump, and entries with several commands. A node can restart from
-//! its snapshot at any point. After every entry, the state must give the same answers as a simple
-//! model.
+//! Fuzzes the replicated state machine by turning the input bytes into a sequence of log entries.
+//! The generated entries cover every kind of command. The fuzzer also retries commands, batches
+//! several commands into one entry, and makes the leader's clock jump. A replica can be restarted
+//! from a snapshot at any point in the sequence. After every log entry, queries on the replicated
+//! state must return the same results as a simple reference model.
 //!
-//! * `script.rs`: converts bytes into steps. Names come from a small set, so that many commands
-//!   affect the same object.
-//! * `model/`: the expected content of the state, and its expected answers.
-//! * `check.rs`: compares the state with the model.
-//! * `ledger.rs`: checks independently of the model that nothing is accepted or sent twice.
+//! * `script.rs`: converts the fuzzer's input bytes into test steps. Object names are drawn from a
+//!   small set, so that many commands affect the same object.
+//! * `model/`: the reference model, which predicts the state's contents and the reply to each
+//!   command.
+//! * `check.rs`: compares the replicated state with the reference model.
+//! * `ledger.rs`: detects duplicates, such as an uplink that is accepted twice or a downlink that
+//!   is sent twice. These checks do not rely on the predictions in `model/`.
 //!
-//! The environment variable `TERN_TRACE=1` prints all commands and replies, which helps to
-//! understand a failure.
+//! To debug a failure, set the environment variable `TERN_TRACE=1`, which prints all commands and
+//! replies.
 //!
-//! Two replicas of the state apply each entry. One replica applies the original entry, and the
-//! other applies an encoded and decoded copy.
+//! Each log entry is applied to two replicas of the state. The first replica receives the original
+//! entry, without any serialization. For the second replica, the entry is first encoded and
+//! decoded, as if it had been sent over the network.
 
 mod check;
 mod ledger;
@@ -33,15 +37,17 @@ use ledger::Ledger;
 use model::Model;
 use script::{Ask, Script, Step};
 
-/// Limit on the steps in one history.
+/// The fuzzer runs at most this many steps per input.
 const STEPS_MAX: usize = 200;
-/// Limit on the proposals in one history. A history with 6,000 proposals can reach most size limits
-/// of the state. A history that reaches every limit would take minutes.
+/// The maximum number of proposals generated from one fuzz input. The maximum is high enough for
+/// the fuzzer to reach most size limits in the replicated state. A few limits are so high that
+/// generating enough data would take minutes per input, so they are left untested.
 const PROPOSALS_MAX: usize = 6_000;
-/// Leader time between two entries in microseconds, unless a step sets another time.
+/// The default interval between two log entries, in microseconds on the leader's monotonic clock. A
+/// `Step::Clock` in the fuzz input overrides this default interval for the next log entry only.
 const SECOND_MICROS: u64 = 1_000_000;
 
-/// Runs one input of the fuzzer.
+/// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let mut history = History::founded();
@@ -58,11 +64,13 @@ pub fn run(bytes: &[u8]) {
     history.cut();
 }
 
-/// Two replicas of the state, the model, and all proposals of the history until now.
+/// The data for one fuzz run. Holds two replicas of the state, the reference model, and all
+/// proposals made so far.
 struct History {
     here: State,
-    /// The replica that decodes entries from bytes. This replica restarts from a snapshot at each
-    /// `Step::Cut`.
+    /// A second copy of the replicated state. Each log entry is encoded and decoded before it is
+    /// applied to the second replica, which tests serialization. The fuzz input can restart this
+    /// replica from a snapshot (`Step::Cut`).
     there: State,
     model: Model,
     ledger: Ledger,
@@ -108,14 +116,13 @@ impl History {
         Some(proposal)
     }
 
-    /// Appends an entry to the log, and applies it to both replicas and the model.
+    /// Builds the next log entry and applies it to the two replicas and the reference model.
     fn entry(&mut self, asks: Vec<Ask>) {
         let proposals = asks.into_iter().filter_map(|ask| self.proposal(ask)).collect();
         let elapsed_micros = core::mem::replace(&mut self.elapsed_micros, SECOND_MICROS);
         let entry = Entry { wall: self.wall, elapsed_micros, proposals };
         let copy = read_back(&entry);
-        // The indexes of log entries have gaps here, because a real log also contains entries
-        // without commands.
+        // Skip some log indexes, because a real Raft log also contains entries without commands.
         self.index += 1 + self.index % 2;
         if self.is_beyond_us(&entry) {
             return;
@@ -155,8 +162,8 @@ impl History {
         }
     }
 
-    /// Reports whether the entry needs a feature level that this binary does not know. The state
-    /// must refuse an entry with an unknown feature level, and stay unchanged.
+    /// Returns whether the log entry requires a newer feature level than this binary supports. This
+    /// method also asserts that a too-new entry is rejected and leaves the state unchanged.
     fn is_beyond_us(&mut self, entry: &Entry) -> bool {
         let levels = entry.proposals.iter().filter_map(|proposal| match proposal.command {
             Command::RaiseFeatureLevel(level) => Some(level),
@@ -183,7 +190,8 @@ impl History {
         self.ledger.note_dropped(&self.here, applied.drop_below);
     }
 
-    /// Restarts one replica from its snapshot. After the restart, both replicas must be equal.
+    /// Simulates a restart by rebuilding one of the two state replicas from a snapshot. Checks that
+    /// the two replicas are equal after the restart.
     fn cut(&mut self) {
         let pieces: Vec<Vec<u8>> = self.here.snapshot().collect();
         assert!(self.there.snapshot().eq(pieces.iter().cloned()), "replicas differ");
@@ -203,7 +211,7 @@ impl History {
     }
 }
 
-/// Encodes an entry and decodes it again, as another node would read it.
+/// Encodes a log entry and decodes it again, as if the entry had been sent to another node.
 fn read_back(entry: &Entry) -> Entry {
     let bytes = encode_entry(entry).expect("far below the bound");
     let copy = decode_entry(&bytes).expect("our own bytes");
@@ -214,7 +222,7 @@ fn read_back(entry: &Entry) -> Entry {
     copy
 }
 
-/// Reports whether a command with this reply has left the state unchanged.
+/// Returns whether this reply means that the command left the state unchanged.
 fn changes_nothing(reply: &Reply) -> bool {
     use mac::{JoinReply as J, PlanReply as P, UplinkReply as U};
     match reply {
@@ -228,7 +236,8 @@ fn changes_nothing(reply: &Reply) -> bool {
     }
 }
 
-/// Returns the reply without the text of a refusal, because the model does not know these texts.
+/// Returns a copy of the reply without its error message. The reference model does not predict
+/// error messages, so they cannot be compared.
 fn textless(reply: &Reply) -> Reply {
     use store::Refusal as R;
     let text = String::new;

@@ -1,4 +1,4 @@
-//! The small set of names and identifiers that histories can use.
+//! Defines a small set of names and identifiers for the fuzzer to use in generated commands.
 
 use lorawan::{DevAddr, DevEui, GatewayEui, JoinEui};
 use mac::{NodeId, Sealed};
@@ -46,12 +46,13 @@ pub(crate) const fn join_eui(number: u8) -> JoinEui {
     JoinEui::from_be_bytes([0, 0, 0, 0, 0, 0, 3, number])
 }
 
-/// Returns one of a few DevAddrs, so that several devices have the same one.
+/// Returns a DevAddr from a small pool, so that several devices share an address.
 pub(crate) const fn address(number: u8) -> DevAddr {
     DevAddr::from_u32(0x0100_0000 + number as u32)
 }
 
-/// Returns the raft id of a node. Node number 0 has founded the cluster.
+/// Returns the Raft ID of the test node with the given index. The node with index 0 is the
+/// cluster's founder.
 pub(crate) fn node(number: u8) -> NodeId {
     NodeId(u64::from(number) + 1)
 }
@@ -72,7 +73,7 @@ pub(crate) fn sealed(tag: u8) -> Sealed {
     Sealed { key_id: 1, nonce: [tag; 24], bytes: Box::new([tag; 32]) }
 }
 
-/// Returns sealed keys that are different for each join.
+/// Returns dummy encrypted session keys that differ for each OTAA join.
 pub(crate) fn sealed_by_join(joins: u64) -> Sealed {
     Sealed { key_id: 2, nonce: [0; 24], bytes: Box::new(joins.to_be_bytes()) }
 }

@@ -1,12 +1,17 @@
-//! Converts bytes into steps of a history. A step is an opcode of [`op`] with its arguments, which
-//! have one byte each. Each function that reads a step lists the step's arguments in its doc
-//! comment, for example `[wall, elapsed]`. For a `flags` argument, the doc comment lists the bits.
-//! Missing bytes at the end count as zero, so every input is valid.
+//! Decodes the fuzzer's input bytes into a sequence of test steps. Each step is encoded as an
+//! opcode from [`op`], followed by one byte per argument. Doc comments in this module show the
+//! layout of the input bytes in square brackets. For example, `[wall, elapsed]` means that a
+//! function reads a byte called `wall` and then a byte called `elapsed`. Some steps have a `flags`
+//! argument, whose bits are explained in the doc comment of the decoding function. If the input
+//! ends in the middle of a step, the missing bytes are read as zero, so every input is valid.
 //!
-//! Names come from a small set, so that many commands affect the same object. Counters, nonces,
-//! epochs and fencing numbers are computed from the model's current values. A real node computes
-//! counters and nonces from its own state. Most commands are valid, and the rest are nearly valid.
-//! Frames are in `frames.rs`, members in `members.rs`, and the registry in `registry.rs`.
+//! Object names are drawn from a small set, so that many commands affect the same object. A valid
+//! command often depends on the current state, for example on a device's frame counter or its next
+//! JoinNonce. Some commands also need a session number (`SessionEpoch`) or a fencing token. These
+//! values are read from the reference model. A real node would read these values from its own copy
+//! of the replicated state. Most generated commands are valid, and the rest are nearly valid. Frame
+//! commands are generated in `frames.rs`, membership commands in `members.rs`, and registry
+//! commands in `registry.rs`.
 
 mod frames;
 mod members;
@@ -20,7 +25,8 @@ use super::model::Model;
 use super::names::{account, application, client, node, text};
 pub(crate) use registry::found;
 
-/// The opcodes of steps and commands. An unknown opcode is replaced by one from [`FREQUENT`].
+/// The fuzzer interprets its input as a sequence of steps, and this module defines their opcodes.
+/// The first byte of each step is an opcode, which selects a command or a test action.
 pub(crate) mod op {
     pub(crate) const CLOCK: u8 = 0;
     pub(crate) const CUT: u8 = 1;
@@ -69,31 +75,33 @@ pub(crate) mod op {
     pub(crate) const STATUS: u8 = 44;
     pub(crate) const COUNT: u8 = 45;
 
-    /// An unknown opcode is replaced by an opcode from this list. The list contains more frames
-    /// than registrations, as in a real history.
+    /// The most common opcodes. The decoder replaces any invalid opcode in the fuzz input with an
+    /// opcode from this list. As in production traffic, commands that handle frames outnumber
+    /// commands that register devices.
     pub(crate) const FREQUENT: [u8; 12] = [
         UPLINK, UPLINK, UPLINK, JOIN, PLAN, PLAN, TX_ACK, ENQUEUE, RETRY, TAKE, PUBLISH, PUT_DEVICE,
     ];
 }
 
-/// Limit on the proposals that one step combines in a log entry.
+/// The maximum number of proposals that the `BATCH` opcode combines into one log entry.
 const BATCH_MAX: u8 = 8;
 
-/// Choices for the leader time between two log entries, in microseconds. `u64::MAX` is more than
-/// one log entry can add to the leader time.
+/// The fuzzer picks one of these values as the time between two log entries. The values are
+/// microseconds on the leader's monotonic clock. The last value is an absurdly long interval
+/// (`u64::MAX`), which the state machine is expected to cap.
 const ELAPSED: [u64; 8] =
     [1_000_000, 0, 2_000_000, 4_000_000, 59_000_000, 60_000_000, 61_000_000, u64::MAX];
 
-/// One step of a history.
+/// One test step, decoded from the fuzzer's input.
 pub(crate) enum Step {
-    /// Sets the clocks of the leader for the next entry.
+    /// Sets the leader's wall-clock and monotonic-clock readings for the next log entry.
     Clock {
         /// The time on the leader's wall clock.
         wall: WallTime,
-        /// Leader time since the last entry, in microseconds.
+        /// Microseconds elapsed on the leader's monotonic clock since the previous log entry.
         elapsed_micros: u64,
     },
-    /// Restarts one node from its snapshot.
+    /// Restarts one replica from a snapshot.
     Cut,
     /// Appends one entry with the given proposals to the log.
     Entry(Vec<Ask>),
@@ -102,14 +110,14 @@ pub(crate) enum Step {
 /// One proposal in a log entry.
 #[expect(clippy::large_enum_variant, reason = "a handful at a time; a box would only blur it")]
 pub(crate) enum Ask {
-    /// A proposal with a new command.
+    /// A command that is proposed for the first time.
     New(Command),
-    /// A retry of an earlier proposal. The number 0 means the last proposal, 1 the one before it,
-    /// and so on.
+    /// A retry of an earlier proposal. The value says how far back to go: `Again(0)` retries the
+    /// latest proposal, and `Again(1)` retries the proposal before that.
     Again(usize),
 }
 
-/// Reads the steps of a history from the bytes of an input.
+/// Decodes test steps from the fuzzer's input bytes.
 pub(crate) struct Script<'a> {
     rest: &'a [u8],
 }
@@ -119,8 +127,8 @@ impl<'a> Script<'a> {
         Self { rest: bytes }
     }
 
-    /// Reads the next step; `None` at the end of the bytes. `model` must contain the state before
-    /// the step.
+    /// Reads the next step, or returns `None` if the input is exhausted. The caller must already
+    /// have applied all earlier steps to the reference model.
     pub(crate) fn step(&mut self, model: &Model) -> Option<Step> {
         self.rest.first()?;
         Some(match self.opcode() {
@@ -152,15 +160,19 @@ impl<'a> Script<'a> {
 
     fn ask_as(&mut self, opcode: u8, model: &Model) -> Ask {
         if opcode == op::RETRY {
-            // A byte of 240 or more selects a proposal that is so old that its reply is no longer
-            // stored.
+            // The next byte selects the proposal to retry, counting backwards from the most recent
+            // one. Byte values from 240 up select much older proposals: 240 goes back 300
+            // proposals, 241 goes back 600, and so on. The purpose is to test a retry that arrives
+            // after the original reply was evicted from the cache.
             let back = usize::from(self.byte());
             return Ask::Again(if back < 240 { back } else { (back - 239) * 300 });
         }
         Ask::New(self.command(opcode, model))
     }
 
-    /// Reads the arguments `[wall, elapsed]`, which set the leader's clocks.
+    /// Decodes the input bytes `[wall, elapsed]` into a `Step::Clock`. The `wall` byte selects how
+    /// far the leader's wall clock moves, and in which direction. The `elapsed` byte selects how
+    /// far the leader's monotonic clock advances.
     fn clock(&mut self, model: &Model) -> Step {
         let now = model.now.unix_micros();
         let seconds =
@@ -185,8 +197,9 @@ impl<'a> Script<'a> {
         Step::Clock { wall, elapsed_micros }
     }
 
-    /// Reads the command for an opcode. Control opcodes such as [`op::CUT`] are not commands.
-    /// Inside a log entry, a control opcode counts as the command that raises the feature level.
+    /// Reads the arguments for an opcode and builds the corresponding command. Some opcodes, such
+    /// as [`op::CUT`], control the test run and have no corresponding command. If an opcode has no
+    /// command of its own, this function returns `RaiseFeatureLevel` as a fallback.
     fn command(&mut self, opcode: u8, model: &Model) -> Command {
         match opcode {
             op::UPLINK => self.uplink(model),
@@ -208,7 +221,7 @@ impl<'a> Script<'a> {
         }
     }
 
-    /// Reads the argument `[level]` of a command that raises the feature level.
+    /// Decodes the input byte `[level]` into a `RaiseFeatureLevel` command.
     fn raise_level(&mut self) -> Command {
         Command::RaiseFeatureLevel(match self.byte() {
             0..128 => FEATURE_LEVEL,
@@ -217,7 +230,7 @@ impl<'a> Script<'a> {
         })
     }
 
-    /// Returns the next byte of the input, or 0 after its end.
+    /// Returns the next input byte, or 0 if the input is exhausted.
     fn byte(&mut self) -> u8 {
         let Some((first, rest)) = self.rest.split_first() else { return 0 };
         self.rest = rest;
@@ -230,8 +243,9 @@ impl<'a> Script<'a> {
     }
 }
 
-/// A burst repeats one proposal many times. Returns repetition `number` of the burst. Each queue
-/// item gets its own identifier.
+/// Builds one of the proposals in a `BURST` step. A `BURST` step repeats the same proposal many
+/// times in a single log entry. The repetitions are numbered from 0, and `number` says which one to
+/// build. When an `Enqueue` command is repeated, each repetition gets its own queue item ID.
 fn repeat(ask: &Ask, number: u8) -> Ask {
     match ask {
         Ask::Again(back) => Ask::Again(*back),
@@ -244,20 +258,21 @@ fn repeat(ask: &Ask, number: u8) -> Ask {
     }
 }
 
-/// Reports whether the bit `number` of `flags` is set.
+/// Tests one bit of `flags`. The `number` argument is the index of the bit.
 const fn bit(flags: u8, number: u8) -> bool {
     flags >> number & 1 == 1
 }
 
-/// Returns the two bits of `flags` that begin at the bit `from`.
+/// Extracts a two-bit field from `flags`, starting at bit position `from`.
 const fn two(flags: u8, from: u8) -> u8 {
     flags >> from & 3
 }
 
-/// Reads commands of the MQTT broker.
+/// Decodes the commands that the MQTT broker proposes.
 impl Script<'_> {
-    /// Reads the arguments `[client, flags]` of a command that opens a client session. The flags
-    /// encode the account, the clean start, the expiry and the node.
+    /// Decodes the input bytes `[client, flags]` into a command that opens an MQTT session. `flags`
+    /// selects the client's MQTT account, the Clean Start flag, the session expiry interval, and
+    /// the node that the client connects to.
     fn open(&mut self) -> Command {
         let (number, flags) = (self.pick(3), self.byte());
         // Normally each client uses its own account.
@@ -271,8 +286,11 @@ impl Script<'_> {
         }
     }
 
-    /// Returns the fencing number that a command uses for a session. If the upper four bits of
-    /// `flags` are 14 or 15, the function returns a number that is wrong by one.
+    /// Returns the fencing token to put in a command. The token identifies the connection that
+    /// currently owns the MQTT session. To test that wrong tokens are rejected, the fuzzer
+    /// sometimes returns a fencing token that is off by one. If `flags >> 4` is 14, this function
+    /// deliberately returns the correct token minus 1. If `flags >> 4` is 15, it returns the
+    /// correct token plus 1.
     fn fence(model: &Model, client_id: &str, flags: u8) -> u64 {
         let fence = model.sessions.get(client_id).map_or(1, |session| session.fence);
         match flags >> 4 {
@@ -282,18 +300,23 @@ impl Script<'_> {
         }
     }
 
-    /// Reads the arguments `[client, flags]` of a command that closes a client's connection. The
-    /// flags encode the fencing number, and whether to end the session.
+    /// Decodes the input bytes `[client, flags]` into a command that closes an MQTT client's
+    /// connection. Bit 0 of `flags` makes the command delete the MQTT session too. `flags` is also
+    /// passed to `Self::fence`, which deliberately returns a wrong fencing token if `flags >> 4` is
+    /// 14 or 15.
     fn close(&mut self, model: &Model) -> Command {
         let (client_id, flags) = (client(self.pick(3)), self.byte());
         let fence = Self::fence(model, &client_id, flags);
         Command::CloseClientSession { client_id, fence, end: bit(flags, 0), expiry_s: None }
     }
 
-    /// Reads the arguments `[client, flags, filter, filter]` of a command that changes
-    /// subscriptions. The command subscribes to the first filter. The upper two bits of the last
-    /// byte decide about the second filter: 0 ignores it, 1 removes it, and 2 adds it. With the
-    /// value 3, the command removes the second filter, and does not subscribe to the first filter.
+    /// Decodes the input bytes `[client, flags, first, second]` into a command that changes a
+    /// session's subscriptions. The command is built from two topic filters, which are chosen by
+    /// the `first` and `second` bytes. The top two bits of the last input byte choose one of four
+    /// combinations of subscribing and unsubscribing. With the bits `0b00`, the command subscribes
+    /// to filter `first`. With `0b10`, the command subscribes to both filters. With `0b01`, the
+    /// command subscribes to filter `first` and unsubscribes from filter `second`. With `0b11`, the
+    /// command only unsubscribes from filter `second`.
     fn subscribe(&mut self, model: &Model) -> Command {
         let (client_id, flags) = (client(self.pick(3)), self.byte());
         let fence = Self::fence(model, &client_id, flags);
@@ -323,9 +346,11 @@ impl Script<'_> {
         Command::Subscribe { client_id, fence, add, remove }
     }
 
-    /// Reads the arguments `[client, flags, count]` of a command that acknowledges queued messages.
-    /// The command skips up to three messages, and acknowledges the next `count` messages. If a
-    /// certain flag is set, the command also acknowledges a message that was never in the queue.
+    /// Builds a command that acknowledges queued MQTT messages. Consumes three input bytes:
+    /// `[client, flags, count]`. The command acknowledges up to `count` consecutive messages in the
+    /// session's queue. Bits 0-1 of `flags` say how many messages at the front of the queue to skip
+    /// (0 to 3). If bit 2 of `flags` is set, the command also acknowledges a message that was never
+    /// queued, to test invalid acknowledgements.
     fn take(&mut self, model: &Model) -> Command {
         let (client_id, flags, count) = (client(self.pick(3)), self.byte(), self.byte());
         let fence = Self::fence(model, &client_id, flags);
@@ -339,9 +364,10 @@ impl Script<'_> {
         Command::AckMessages { client_id, fence, taken }
     }
 
-    /// Reads the arguments `[topic, flags, publisher]` of a command that publishes a message. The
-    /// flags encode the QoS, whether to retain the message, whether to queue it for sessions, and
-    /// whether it is empty.
+    /// Decodes the input bytes `[topic, flags, publisher]` into a command that publishes an MQTT
+    /// message. The `flags` byte sets the message's QoS and retain flag. If bit 3 of `flags` is
+    /// set, the message is not queued for persistent sessions. If bit 4 is set, the payload is
+    /// empty.
     fn publish(&mut self) -> Command {
         let (topic, flags) = (self.byte(), self.byte());
         let payload: &'static [u8] = if bit(flags, 4) { b"" } else { b"value" };
@@ -375,7 +401,8 @@ fn filter(number: u8) -> String {
         6 => "+/y".into(),
         7 => "x/#".into(),
         8 => "$SYS/#".into(),
-        // The model has no groups, so this one lacks its name.
+        // The fuzzer must never create a shared subscription, because the reference model does not
+        // support them. This `$share` filter has an empty group name, so it is always rejected.
         9 => "$share//x/y".into(),
         10 => "x/#/y".into(),
         11 => String::new(),

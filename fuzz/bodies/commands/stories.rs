@@ -1,24 +1,24 @@
-//! Histories that are written by hand, in the steps of `script.rs`. The fuzzer starts from the
-//! histories of this module, and every test run replays them. Each history tests a rule of the
-//! state that random histories seldom reach.
+//! Hand-written fuzz inputs, expressed in the opcodes that `script.rs` defines. These inputs seed
+//! the fuzzer's corpus, and every test run replays them. Each hand-written input exercises a rule
+//! of the state machine that random inputs rarely trigger.
 
 use super::script::op::*;
 
-/// A history: its name and its steps. The name of the corpus file is derived from the name of the
-/// history.
+/// A hand-written fuzz input. The tuple holds the input's name and its test steps. The input is
+/// stored in a corpus file called `story_<name>`.
 type Story = (&'static str, &'static [&'static [&'static [u8]]]);
 
 /// Registers an application, a device profile and a device.
 const DEVICE: &[&[u8]] =
     &[&[PUT_APPLICATION, 0, 1], &[PUT_PROFILE, 0, 1, 0], &[PUT_DEVICE, 0, 1, 0]];
-/// Activates the device by personalisation (ABP). The next uplink counter value is 8, and the next
-/// downlink counter value is 5.
+/// Activates the device by personalisation (ABP). After activation, the next uplink frame counter
+/// is 8 and the next downlink frame counter is 5.
 const SESSION: &[&[u8]] = &[&[ACTIVATE, 0, 0, 5]];
 const NEW_UPLINK: &[u8] = &[UPLINK, 0, 8, 0, 0];
 const ACK_UPLINK: &[u8] = &[UPLINK, 0, 0b10_1000, 0, 0];
 const PLAN_NEXT: &[u8] = &[PLAN, 0, 8, 0];
-/// Creates two MQTT accounts, and a session of each. One account can read all topics, and the other
-/// account can read the topics of the application.
+/// Creates two MQTT accounts and opens one session for each account. The first account can read all
+/// topics, while the second is limited to the test application's topics.
 const CLIENTS: &[&[u8]] = &[
     &[PUT_ACCOUNT, 0, 1, 0],
     &[PUT_ACCOUNT, 1, 1, 3],
@@ -28,7 +28,7 @@ const CLIENTS: &[&[u8]] = &[
     &[SUBSCRIBE, 1, 0, 3, 0],
 ];
 
-/// All histories that are written by hand.
+/// All hand-written inputs for the `commands` fuzz target.
 #[rustfmt::skip]
 const STORIES: &[Story] = &[
     ("uplink_once", &[DEVICE, SESSION, &[
@@ -266,7 +266,8 @@ const STORIES: &[Story] = &[
     ]]),
 ];
 
-/// Returns the corpus files of all histories in this module, each with its name and its bytes.
+/// Returns each hand-written input as a file for the fuzzer's corpus: a file name and the file's
+/// bytes.
 pub fn files() -> impl Iterator<Item = (String, Vec<u8>)> {
     let steps = |parts: &[&[&[u8]]]| parts.concat().concat();
     STORIES.iter().map(move |(name, parts)| (format!("story_{name}"), steps(parts)))

@@ -1,4 +1,4 @@
-//! Tests discovery by DNS against dnsmasq, and what happens after wrong answers.
+//! Tests DNS discovery against dnsmasq, including how nodes handle bad DNS responses.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ fn records(nodes: &[Tern]) -> Vec<String> {
     nodes.iter().map(|node| record(node.peers().ip())).collect()
 }
 
-/// Starts a name server with these records, and tells the nodes to ask it.
+/// Starts a DNS server with the given records, and configures the nodes to query it.
 fn served(nodes: &mut [Tern], records: &[String]) -> Dnsmasq {
     let dns = Dnsmasq::start(records);
     let lines = format!(
@@ -46,7 +46,8 @@ fn the_guide_with_dns_gives_one_cluster_at_all_first_starts() {
     }
 }
 
-/// The records change while the cluster runs. Their TTL is an hour, and the nodes ask earlier.
+/// The DNS records change while the cluster is running. The DNS records have a TTL of one hour, but
+/// the nodes must query again without waiting for the TTL to expire.
 #[test]
 fn dns_a() {
     let mut nodes = machines(4);
@@ -95,7 +96,8 @@ fn dns_aaaa() {
     assert_eq!(get(&nodes[0], "/api/v1/cluster")["name"], "ekka@fd00::1");
 }
 
-/// The nodes share one address, so only the records tell their ports.
+/// All nodes share one IP address and listen on different ports. An A record contains no port, so
+/// discovery needs SRV records.
 #[test]
 fn dns_srv() {
     let mut nodes: Vec<Tern> = (1..=3).map(super::super::prepared).collect();
@@ -107,7 +109,7 @@ fn dns_srv() {
     start_as_one(&mut nodes);
 }
 
-/// The fourth node is stopped by a signal, so that connections to it stay silent.
+/// The fourth node is suspended with SIGSTOP, so connections to it receive no response.
 #[test]
 fn discovery_partial_unreachable() {
     let mut nodes = machines(4);
@@ -125,7 +127,8 @@ fn discovery_partial_unreachable() {
     assert_eq!(are_one(&nodes), id);
 }
 
-/// One name server knows only the first node, and another one knows nothing.
+/// The first node's DNS server returns only that node's own address. The second node's DNS server
+/// has no records.
 #[test]
 fn a_new_node_that_gets_no_address_is_found_by_the_cluster() {
     let mut nodes = machines(2);
@@ -140,7 +143,9 @@ fn a_new_node_that_gets_no_address_is_found_by_the_cluster() {
     assert!(!set_aside(&nodes[1], "pre-join"));
 }
 
-/// Three groups do not know of each other, and expect too few nodes. Then DNS lists all nodes.
+/// The nodes start in three groups that cannot discover each other. With `cluster.expect = 1`, a
+/// node can found a cluster without waiting for other nodes. Each of the three groups therefore
+/// founds its own cluster. Later, the DNS records are changed to list all nodes.
 #[test]
 fn an_empty_second_cluster_dissolves_and_one_with_data_raises_an_alert() {
     let mut nodes = machines(4);
@@ -166,7 +171,9 @@ fn an_empty_second_cluster_dissolves_and_one_with_data_raises_an_alert() {
     assert_eq!([are_one(&nodes[..3]), are_one(&nodes[3..])], [ids[0].clone(), ids[2].clone()]);
 }
 
-/// The node that has left is empty, like the cluster. Neither may join the other by itself.
+/// In this test, a node leaves a cluster that holds no user data yet. Normally, if a node's cluster
+/// holds no user data, the node automatically joins any other cluster that it discovers. However,
+/// after `tern cluster leave`, the node must not automatically rejoin its old cluster.
 #[test]
 fn a_node_that_has_left_is_not_found_again_until_discovery_is_enabled() {
     let mut nodes = machines(3);
@@ -175,7 +182,8 @@ fn a_node_that_has_left_is_not_found_again_until_discovery_is_enabled() {
     let id = start_as_one(&mut nodes);
     nodes[2].ok(&["cluster", "leave"]);
     reports(&nodes[0], "has left its cluster");
-    // Nothing must happen, so there is no condition to wait for. Nodes look every four seconds.
+    // The test expects nothing to happen, so there is no condition to wait for. Each node runs
+    // discovery every four seconds.
     let seconds = std::env::var("TERN_SECONDS").map_or(6, |text| text.parse().unwrap());
     std::thread::sleep(Duration::from_secs(seconds));
     assert_eq!(are_one(&nodes[..2]), id);
@@ -184,7 +192,8 @@ fn a_node_that_has_left_is_not_found_again_until_discovery_is_enabled() {
     assert_eq!(are_one(&nodes), id);
 }
 
-/// DNS gives the address of a relay in front of the node, as for a service with a cluster IP.
+/// DNS returns the address of a proxy in front of the node, as it would for a Kubernetes service
+/// with a cluster IP.
 #[test]
 fn one_balanced_address_and_a_foreign_cluster_are_named() {
     let mut nodes = machines(3);
@@ -202,7 +211,8 @@ fn one_balanced_address_and_a_foreign_cluster_are_named() {
     assert!(refused(&nodes[1], &["discovery", "enable"]).contains("cluster.discovery is off"));
 }
 
-/// The variables stand for the command line in the guide of eWallet.
+/// A third-party project, eWallet, has a setup guide that lists environment variables for
+/// clustering. This test starts Tern with the same variables.
 #[test]
 fn the_guide_with_node_dns_starts_a_cluster() {
     let first = own_addresses().to_bits();
@@ -224,7 +234,9 @@ fn the_guide_with_node_dns_starts_a_cluster() {
     reports(&nodes[0], &format!("{}:{}", hosts[2], 6_900 + nodes[2].port_offset()));
 }
 
-/// Two of three nodes are empty and have an outdated cookie. They must not found a second cluster.
+/// Two of the three nodes have empty data folders and an outdated cluster cookie. The nodes with
+/// the outdated cookie cannot join the running cluster. These two nodes must keep trying to join,
+/// and must not form a second cluster.
 #[test]
 fn empty_nodes_with_another_cookie_wait_beside_the_cluster() {
     let mut nodes = machines(3);
@@ -236,12 +248,14 @@ fn empty_nodes_with_another_cookie_wait_beside_the_cluster() {
     nodes[1..].iter_mut().for_each(Tern::spawn);
     reports(&nodes[1], "no cluster yet\"");
     nodes[1..].iter().for_each(|node| reports(node, "has another cookie or another cluster.name"));
-    // Two nodes of three found a cluster after five seconds. Nothing must happen instead.
+    // With `cluster.expect = 3`, two nodes are a majority, so they would normally form a new
+    // cluster after five seconds. Wait eight seconds to verify that no second cluster forms.
     std::thread::sleep(Duration::from_secs(8));
     nodes[1..].iter().for_each(|node| assert_eq!(node.get("/health/ready").unwrap().0, 503));
 }
 
-/// The first start has a misspelt name, and each node draws a password for the first user.
+/// The nodes first boot with a typo in `cluster.dns.name`. The typo prevents the nodes from finding
+/// each other. Each node prepares to found a cluster, and generates its own admin password.
 #[test]
 fn a_misspelt_name_is_named_and_leaves_no_wrong_password() {
     let mut nodes = machines(2);
@@ -257,7 +271,8 @@ fn a_misspelt_name_is_named_and_leaves_no_wrong_password() {
     wait("one password", &nodes, || nodes.iter().filter(has_password).count() == 1);
 }
 
-/// The machine has one network and no default route, and its host name is of no use to others.
+/// The machine is on a single network and has no default route. Other nodes cannot reach the
+/// machine by its host name.
 #[test]
 fn a_node_without_a_default_route_finds_its_own_address() {
     let network = match Network::build(0) {

@@ -1,4 +1,4 @@
-//! Tests discovery by etcd against a real server.
+//! Tests etcd discovery against a real etcd server.
 
 use std::path::Path;
 use std::process::Command;
@@ -35,7 +35,8 @@ fn the_guide_with_etcd_gives_one_cluster_at_all_first_starts() {
     }
 }
 
-/// Four nodes start at once beside foreign keys. The key of a killed node ends.
+/// Starts four nodes at the same time. The etcd server also holds keys that do not belong to this
+/// cluster. After a node is killed, its etcd key must expire.
 fn four_nodes(version: &str) {
     let etcd = Etcd::start();
     for round in 0..std::env::var("TERN_ROUNDS").map_or(0, |_| rounds()) {
@@ -77,7 +78,8 @@ fn etcd_v2() {
     four_nodes("v2");
 }
 
-/// Starts the first node so that it claims the founding, and cannot finish it alone.
+/// Starts only the first node, which acquires the etcd lock for creating the cluster. The node
+/// cannot finish creating the cluster without the other nodes.
 fn first_holds_the_lock(etcd: &Etcd, nodes: &mut [Tern]) {
     told_of(nodes, &etcd.url, "emqcl");
     configure(nodes, "cluster.etcd.node_ttl = 4s\ncluster.expect = 3");
@@ -105,7 +107,9 @@ fn an_etcd_that_dies_with_the_lock_gives_one_cluster() {
     assert!(!nodes.iter().any(|node| set_aside(node, "pre-join")), "{}", logs(&nodes));
 }
 
-/// The first server of the list never runs, and the second one comes back without its keys.
+/// The nodes are configured with two etcd addresses, but nothing listens at the first address.
+/// After the cluster has formed, the test kills the working etcd server and restarts it with no
+/// data.
 #[test]
 fn etcd_down_after_forming() {
     let (mut etcd, mut nodes) = (Etcd::start(), machines(5));
@@ -124,15 +128,17 @@ fn etcd_down_after_forming() {
     nodes.iter_mut().for_each(Tern::kill);
     nodes[3].spawn();
     reports(&nodes[3], "etcd says that this cluster exists");
-    // A member without a majority also tells what it finds.
+    // Even without a quorum, a member must list its discovered nodes in the response to
+    // `GET /api/v1/discovery`.
     nodes[0].spawn();
     reports(&nodes[0], "\"liveNodes\":[\"tern@");
     nodes[1..3].iter_mut().for_each(Tern::spawn);
     assert_eq!(are_one(&nodes), id);
 }
 
-/// Makes the authority `name`, and a certificate from it that is good for a server at `ip` and for
-/// a client. The certificate has no common name, because etcd would take that for a user.
+/// Creates a CA called `name`, and uses it to issue one certificate. The certificate is valid both
+/// for a server at `ip` and for a client. etcd would treat a common name (CN) as the client's user
+/// name, so the certificate omits that field.
 fn certify(folder: &Path, name: &str, ip: &str) -> [std::path::PathBuf; 3] {
     let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
     let script = format!(

@@ -1,4 +1,4 @@
-//! Tests nodes with a list of seeds, and the settings of the links between nodes.
+//! Tests discovery through a static seed list, and the settings for node-to-node links.
 
 use std::net::{Ipv6Addr, TcpListener};
 use std::process::Command;
@@ -7,7 +7,7 @@ use tests::namespaces::Network;
 
 use super::*;
 
-/// Gives each node a name, and the list of all nodes.
+/// Gives each node a name, and a seed list that contains all the nodes.
 fn list_each_other(nodes: &mut [Tern]) {
     let place = |(number, node): (usize, &Tern)| format!("emq{number}@{}", node.peers());
     let seeds: Vec<String> = nodes.iter().enumerate().map(place).collect();
@@ -29,7 +29,8 @@ fn two_seeds_race_empty_cluster() {
     }
 }
 
-/// The list names the node itself, and a node that is dead at first.
+/// All four nodes have the same seed list, which names all four. One of the nodes starts later than
+/// the others.
 #[test]
 fn static_seeds() {
     let mut nodes = machines(4);
@@ -60,7 +61,8 @@ fn leave_disables_discovery() {
     assert!(nodes[2].ok(&["discovery", "enable"]).contains("enabled already"));
 }
 
-/// The nodes share one machine, and the list names no ports. The first node is wiped later.
+/// The nodes run on the same machine, and the seed list contains no ports. Later in the test, the
+/// first node's data folder is deleted.
 #[test]
 fn the_guide_with_a_list_of_names_at_one_address_starts_a_cluster() {
     let network = match Network::build(0) {
@@ -86,7 +88,8 @@ fn the_guide_with_a_list_of_names_at_one_address_starts_a_cluster() {
     reports(&nodes[0], "has no majority");
 }
 
-/// A new node has the name of the only member, which it asks for admission.
+/// A new node tries to join a single-node cluster. The new node and the existing member have the
+/// same node name.
 #[test]
 fn a_new_node_does_not_replace_a_running_member_with_its_name() {
     let mut nodes = machines(2);
@@ -102,7 +105,10 @@ fn a_new_node_does_not_replace_a_running_member_with_its_name() {
     assert_eq!(get(&nodes[0], "/api/v1/cluster")["members"].as_array().unwrap().len(), 1);
 }
 
-/// Links are encrypted in every mode, so a mode with TLS only says that it needs no certificate.
+/// Node-to-node links are always encrypted with the Noise protocol, regardless of the setting
+/// `node.proto_dist`. The values `inet_tls` and `inet6_tls` are accepted, but the links still use
+/// Noise instead of TLS. If the setting asks for TLS, the node logs a note that its links are
+/// already encrypted and need no certificate.
 #[test]
 fn proto_dist_modes() {
     let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
@@ -132,8 +138,8 @@ fn proto_dist_modes() {
     }
 }
 
-/// A firewall drops connections to the third node at first. Later it lets only the port for other
-/// nodes and the test's own HTTP requests pass.
+/// At first, a firewall drops connections to the third node. Later, the firewall allows connections
+/// to only two ports: the node-to-node port, and the HTTP port that the test itself uses.
 #[test]
 fn firewall_range() {
     let network = match Network::build(0) {

@@ -1,4 +1,4 @@
-//! Tests discovery by multicast, on loopback and between network namespaces.
+//! Tests multicast discovery, both on the loopback interface and between network namespaces.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::fs::PermissionsExt as _;
@@ -11,7 +11,8 @@ use super::*;
 
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 192, 0, 1);
 
-/// Lets the nodes use two ports of the group on loopback, and returns the first of these ports.
+/// Configures the nodes for multicast discovery on the loopback interface, using two consecutive
+/// UDP ports. Returns the first port.
 fn on_loopback(nodes: &mut [Tern]) -> u16 {
     let port = 4_369 + nodes[0].port_offset();
     let lines = format!(
@@ -43,7 +44,8 @@ fn the_guide_with_multicast_gives_one_cluster_at_all_first_starts() {
     let machine = |host: u8| {
         let mut node = Tern::prepare(&script(host), "EU868", &[]);
         node.live_at(Network::host(host));
-        // The node must find out its own address.
+        // Listen on `0.0.0.0` instead of a specific address, to test that the node can work out
+        // which IP address to announce.
         node.set("listen.peers", "0.0.0.0:6369-7369");
         node.set("cluster.cookie", COOKIE);
         node
@@ -61,7 +63,8 @@ fn the_guide_with_multicast_gives_one_cluster_at_all_first_starts() {
     }
 }
 
-/// Two more nodes use the same group, with another cookie and with another name of the cluster.
+/// Two unrelated nodes use the same multicast group as the cluster. The first of these nodes has a
+/// different cluster name, and the second has a different cluster cookie.
 #[test]
 fn mcast_loop() {
     let mut nodes = machines(5);
@@ -75,7 +78,8 @@ fn mcast_loop() {
     socket.set_multicast_if_v4(&Ipv4Addr::LOCALHOST).unwrap();
     let ignored = || get(&nodes[0], "/api/v1/discovery")["ignored"].as_u64().unwrap();
     let (before, mut sent) = (ignored(), 0_usize);
-    // The socket's buffer loses datagrams, so the test counts those that the node has read.
+    // Datagrams are dropped when the socket's receive buffer is full, so the test counts the
+    // datagrams that the node has actually read.
     wait("10,000 datagrams of garbage", &nodes, || {
         for _ in 0..100 {
             sent += 1;
@@ -101,7 +105,8 @@ fn mcast_port_busy() {
     assert!(nodes[0].log().contains("a multicast port is in use"), "{}", nodes[0].log());
 }
 
-/// The node starts before its machine has a network. Later the interface is made anew.
+/// The node starts before its machine has a network connection. Later, the network interface is
+/// deleted and re-created.
 #[test]
 fn a_node_waits_for_its_network_and_follows_a_new_interface() {
     let network = match Network::build(0) {

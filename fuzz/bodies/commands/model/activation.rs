@@ -1,5 +1,5 @@
-//! Models what operators do to a device: set keys, activate the device, change its downlink queue,
-//! and delete it.
+//! Models the commands that manage a device: key changes, activation, changes to the downlink
+//! queue, and deletion.
 
 use lorawan::{DevEui, JoinNonce};
 use mac::{DeviceSession, DownlinkCounter, Sealed, SessionEpoch};
@@ -50,8 +50,8 @@ impl Model {
         self.devices.get_mut(&dev_eui).ok_or_else(not_found)
     }
 
-    /// Returns the first JoinNonce of new keys, which is never 0 and is above all JoinNonces of
-    /// deleted keys.
+    /// Returns the first JoinNonce that new root keys will use. The result is never 0. The result
+    /// is also higher than every JoinNonce of any root keys that have since been deleted.
     pub(super) fn first_join_nonce(&self) -> JoinNonce {
         JoinNonce(self.join_nonce_floor.max(1))
     }
@@ -76,8 +76,9 @@ impl Model {
         DONE
     }
 
-    /// Activates a device. The earlier session can have the same keys, so the downlink counter
-    /// starts above all values that were used with the same DevAddr.
+    /// Activates a device. The new session might reuse an earlier session's keys. To avoid reusing
+    /// a downlink frame counter, the new session skips all values reserved earlier for this device
+    /// and DevAddr.
     fn activate(&mut self, dev_eui: DevEui, given: &DeviceSession) -> Decision {
         self.device(dev_eui)?;
         self.note_reached(dev_eui);
@@ -128,8 +129,9 @@ impl Model {
         profile.is_some_and(|profile| profile.flush_queue_on_activate)
     }
 
-    /// Remembers the downlink counters of a session that ends. An operator can later activate the
-    /// device with the same keys again.
+    /// Records the downlink frame counters of a session that is about to end. If an operator later
+    /// reactivates the device with the same keys, the new session continues from the recorded
+    /// counters.
     pub(super) fn note_reached(&mut self, dev_eui: DevEui) {
         let session = self.devices.get(&dev_eui).and_then(|device| device.session.as_ref());
         let Some(session) = session else { return };
@@ -158,8 +160,7 @@ impl Model {
         DONE
     }
 
-    /// Removes an item from the queue. An item that is already assigned to a downlink cannot be
-    /// removed.
+    /// Removes an item from the queue. Fails if the item has already been picked for transmission.
     fn cancel(&mut self, dev_eui: DevEui, id: Id) -> Decision {
         let queue = &mut self.device(dev_eui)?.queue;
         let item = queue.iter().find(|item| item.id == id).ok_or_else(not_found)?;
@@ -173,18 +174,21 @@ fn counters(session: &DeviceSession) -> [DownlinkCounter; 2] {
     [session.n_f_cnt_down, session.a_f_cnt_down]
 }
 
-/// Raises a downlink counter and its epoch to at least those of an earlier session.
+/// Advances a downlink frame counter so that it continues from where an earlier session left off.
+/// This function never decreases the counter's `next` and `home_epoch` fields. `home_epoch` counts
+/// how often a new node has taken over the device.
 fn raise(counter: &mut DownlinkCounter, reached: DownlinkCounter) {
     skip(counter, reached.next.saturating_sub(counter.next));
     counter.next = counter.next.max(reached.next);
     counter.home_epoch = counter.home_epoch.max(reached.home_epoch);
 }
 
-/// Cleans the downlink queue when a session ends. Removes the items that were assigned to a
-/// downlink or encrypted for this session.
+/// Cleans up the device's downlink queue when its session ends. Unsent downlinks are removed if
+/// they were encrypted with the old session's keys. Downlinks that are already in flight are
+/// removed too.
 ///
-/// * Returns the confirmed items that still waited for an acknowledgement, with their downlink
-///   counter values. An unknown counter value is returned as 0.
+/// * Returns the ID and frame counter of each confirmed downlink that was still unacknowledged when
+///   the session ended. The frame counter is reported as 0 if it is unknown.
 pub(super) fn end_flights(device: &mut Device, flush: bool) -> Vec<(Id, u32)> {
     let mut lost = Vec::new();
     for item in &device.queue {

@@ -1,4 +1,5 @@
-//! Models persistent MQTT sessions, with the owner and the queue of each session.
+//! Models persistent MQTT sessions, including each session's message queue and the connection that
+//! owns the session.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +22,8 @@ pub(crate) struct ClientSession {
     pub(crate) fence: u64,
     pub(crate) node: Option<NodeId>,
     pub(crate) expiry_s: u32,
-    /// The leader time at which the session ends, in microseconds; `None` if the end is not known
-    /// yet.
+    /// When the session expires, in microseconds on the cluster's monotonic clock. `None` if no
+    /// expiry is scheduled.
     pub(crate) ends_at: Option<u64>,
     pub(crate) subscriptions: BTreeMap<String, MqttSubscription>,
     pub(crate) queue: BTreeMap<u64, Queued>,
@@ -68,7 +69,8 @@ impl Model {
         Ok(Reply::ClientSession { present, fence: self.fences })
     }
 
-    /// Returns the session, if `fence` is the number of its newest connection.
+    /// Returns the MQTT session for `client_id`, unless a newer connection has taken over the
+    /// session. Each new connection gets a new fencing token, and `fence` must be the latest token.
     fn owned(&mut self, client_id: &str, fence: u64) -> Result<&mut ClientSession, Refusal> {
         let session = self.sessions.get_mut(client_id).ok_or_else(not_found)?;
         if session.fence == fence { Ok(session) } else { Err(Refusal::Fenced) }
@@ -84,7 +86,7 @@ impl Model {
         DONE
     }
 
-    /// Records that the client has disconnected, and when its session will end.
+    /// Marks the client as disconnected and schedules the expiry of its session.
     pub(super) fn disconnect(&mut self, client_id: &str) {
         let Some(session) = self.sessions.get_mut(client_id) else { return };
         session.node = None;
@@ -97,8 +99,10 @@ impl Model {
         }
     }
 
-    /// The sessions of clients that are connected to a given-up member end after a week, or after
-    /// their expiry interval if that is longer. They do not end if the member returns.
+    /// Schedules the expiry of a node's MQTT sessions when the node has been unreachable for too
+    /// long. If the node becomes reachable again, the scheduled expiry is cancelled. `given_up` is
+    /// true if the leader has declared the node lost. If a node is declared lost, each of its
+    /// sessions expires after the Session Expiry Interval or one week, whichever is longer.
     pub(super) fn limit_clients(&mut self, node: NodeId, given_up: bool) {
         let ticks = self.ticks;
         for session in self.sessions.values_mut().filter(|session| session.node == Some(node)) {
@@ -135,8 +139,8 @@ impl Model {
         DONE
     }
 
-    /// Returns the highest QoS with which a session has subscribed to a topic, or 0 without a
-    /// subscription.
+    /// Returns the highest QoS among the session's subscriptions that match the topic, or 0 if none
+    /// match.
     fn wants(session: &ClientSession, topic: &TopicName, publisher: &str) -> u8 {
         let own = session.client_id == publisher;
         let all = session.subscriptions.values().filter(|one| !(own && one.no_local));
@@ -180,8 +184,8 @@ impl Model {
         DONE
     }
 
-    /// Reports whether the account of a session can read a topic. An account of a tenant or of an
-    /// application can read only the topics of its own applications.
+    /// Returns whether the session's MQTT account is allowed to read the topic. An account scoped
+    /// to a tenant or an application can read only the topics of applications in that scope.
     fn sees_topic(&self, session: &ClientSession, topic: &str) -> bool {
         let below = |id| {
             let rest = topic.strip_prefix(&format!("application/{id}/"));
@@ -198,7 +202,8 @@ impl Model {
         }
     }
 
-    /// Queues an event for all sessions that have subscribed to it with QoS 1 or higher.
+    /// Queues an event for every session that has a QoS 1 or QoS 2 subscription to the event's
+    /// topic.
     pub(super) fn queue_row(&mut self, row: &EventRow) {
         let topic = TopicName::parse(&row.topic()).expect("a topic of ours");
         let wanting = self.sessions.values().filter(|session| {
@@ -218,11 +223,13 @@ impl Model {
         }
     }
 
-    /// Adds a message or an event to the queue of a session. Drops the oldest entries while the
-    /// queue is too long, or while the event of the oldest entry no longer exists.
+    /// Adds a message or an event to a session's queue. Afterwards, drops the oldest entries if the
+    /// session's queue is too long. Also drops entries from the front of the queue if their events
+    /// have been deleted from the event log.
     fn queue(&mut self, client_id: &str, place: Queued) {
         let first_row = self.first_row;
-        // No history has so many entries that all queues together are too long.
+        // Only the per-session limit is modelled. The real state machine also limits the total size
+        // of all queues, but a fuzz run is too short to reach that limit.
         let most = if self.level >= RETURN_LEVEL { LONG_QUEUE_MAX } else { SESSION_QUEUE_MAX };
         let Some(session) = self.sessions.get_mut(client_id) else { return };
         session.queue.insert(session.next, place);

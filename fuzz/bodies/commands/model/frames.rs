@@ -1,6 +1,7 @@
-//! Models the decisions about frames, downlink counter values and queue items. Each frame is
-//! accepted only once, each counter value granted only once, and each queue item sent only once.
-//! The model also produces the expected event rows.
+//! Models how the state machine accepts frames, reserves downlink frame counters and picks queued
+//! downlinks for transmission. No frame is accepted twice, no frame counter value is reserved
+//! twice, and no queue item is sent twice. The reference model also predicts which rows the real
+//! state machine will add to the event log.
 
 use std::sync::Arc;
 
@@ -22,8 +23,9 @@ use super::grants::{
     tells_scarcity, usable,
 };
 
-/// Maximum number of downlink counter values that the log skips for one encrypted item. An
-/// application encrypts a queue item for one particular counter value.
+/// The maximum number of downlink frame counters that an application is allowed to skip. An
+/// application that encrypts its own payload chooses the frame counter, and the payload can only be
+/// sent with that counter.
 const SKIP_MAX: u32 = 1_024;
 /// The highest possible JoinNonce, which has 24 bits.
 const JOIN_NONCE_MAX: u32 = 0xFF_FFFF;
@@ -49,11 +51,13 @@ impl Model {
         Reply::Uplink(reply)
     }
 
-    /// A frame counter above the last one belongs to a new frame. A frame with the same counter and
-    /// the same bytes as the last one is a repetition. The state accepts an old counter only if the
-    /// device is allowed to restart its counter. A device that is not allowed to restart cannot use
-    /// its last counter for a different frame. If the device restarts its counter, a new session
-    /// epoch begins.
+    /// Decides whether to accept an uplink. An uplink is new if its frame counter is higher than
+    /// that of the last accepted uplink. An uplink with the same frame counter and the same bytes
+    /// as the last accepted uplink is a duplicate. An uplink with a lower frame counter than the
+    /// last one is accepted only if the device has `skip_f_cnt_check` set. Without
+    /// `skip_f_cnt_check`, an uplink is rejected as a `Conflict` if it has the same frame counter
+    /// as the last uplink but different bytes. When a device resets its frame counter and the
+    /// uplink is accepted, the session gets a new generation number (`SessionEpoch`).
     fn judge_uplink(&mut self, uplink: &AcceptUplink) -> UplinkReply {
         let device = self.devices.get(&uplink.dev_eui).filter(|device| !device.is_disabled);
         let Some(device) = device else { return UplinkReply::Gone };
@@ -188,8 +192,8 @@ impl Model {
         Reply::Join(reply)
     }
 
-    /// Each DevNonce is accepted only once. From LoRaWAN 1.0.4 on, DevNonces must also rise. Each
-    /// JoinNonce is used for only one join.
+    /// Decides whether to accept a join-request. Each DevNonce is accepted only once. In LoRaWAN
+    /// 1.0.4 and later, DevNonces must also increase. Each JoinNonce is used for only one join.
     fn judge_join(&mut self, join: &AcceptJoin) -> JoinReply {
         let now = self.now;
         let Some(device) = self.devices.get_mut(&join.dev_eui) else { return JoinReply::Gone };
@@ -289,9 +293,10 @@ impl Model {
         })
     }
 
-    /// Records a gateway's report about a downlink that it has sent or refused. Operators see the
-    /// next counter value: one above the highest value that a gateway has sent. A refused item is
-    /// removed from the queue, and so is a sent item that needs no acknowledgement.
+    /// Records a gateway's report that it has transmitted or rejected a downlink. The downlink
+    /// frame counter shown to operators is one more than the highest value that a gateway has
+    /// transmitted. The queue item is removed if the gateway rejected the downlink, or if the
+    /// downlink was sent and needs no acknowledgement.
     pub(super) fn record_tx_ack(&mut self, record: &RecordTxAck) -> Reply {
         let now = self.now;
         let Some(device) = self.devices.get_mut(&record.dev_eui) else { return Reply::Done };
@@ -337,8 +342,8 @@ impl Model {
         self.tell(dev_eui, self.now, event);
     }
 
-    /// Writes an event row with the current names and tags of the device, and adds the row to the
-    /// queues of client sessions.
+    /// Adds an event to the event log, along with the device's current names and tags. Also queues
+    /// the event for every MQTT session that subscribes to it.
     pub(super) fn tell(&mut self, dev_eui: DevEui, time: WallTime, event: Event) {
         self.row_count += 1;
         let device = Arc::new(self.info(&self.devices[&dev_eui]));
@@ -369,7 +374,7 @@ impl Model {
     }
 }
 
-/// Returns the last device status in a list of MAC commands.
+/// Returns the battery level and margin from the last DevStatusAns in a list of MAC commands.
 fn status_of(mac_commands: &[u8]) -> Option<(u8, i8)> {
     let commands = UplinkMacCommand::walk(mac_commands).map_while(Result::ok);
     let told = commands.filter_map(|command| match command {
@@ -386,8 +391,8 @@ fn requests_of(given: &Reply) -> bytes::Bytes {
     }
 }
 
-/// Updates the sent queue items of a session after an uplink. Returns the items that are now known
-/// to be acknowledged or lost.
+/// Resolves the device's in-flight downlinks, based on the ACK bit of a new uplink. Returns the
+/// confirmed downlinks that are now known to be acknowledged or lost.
 fn settle(
     device: &mut Device,
     session: &mut DeviceSession,
@@ -395,8 +400,10 @@ fn settle(
     timeout: Duration,
     now: WallTime,
 ) -> Vec<(Id, u32, bool)> {
-    // An item in the state `HandedOut` has no recorded counter value. The model assumes that the
-    // item was sent with the latest counter value.
+    // A queue item in the `HandedOut` state does not store the frame counter of its downlink. The
+    // model therefore has to guess which frame counter the item was sent with. The guess is the
+    // value just below the currently reserved range of frame counters. If no range is reserved, the
+    // model guesses `counter.next - 1`.
     let counter = session.n_f_cnt_down;
     let before = counter.grant.map_or(counter.next, |grant| grant.lo).saturating_sub(1);
     let mut told = Vec::new();
@@ -430,8 +437,9 @@ struct Choice {
     more: bool,
 }
 
-/// Chooses the oldest queue item if it fits into the downlink. Chooses nothing while a confirmed
-/// item waits for its acknowledgement. Drops items that can never be sent.
+/// Selects the oldest queued item for the next downlink, provided that the item fits. No queue item
+/// is selected while an earlier confirmed downlink is awaiting its acknowledgement. Drops items
+/// that can never be sent.
 fn choose(
     session: &DeviceSession,
     queue: &[QueueItem],
@@ -476,9 +484,11 @@ fn choose(
     choice
 }
 
-/// Returns whether the home node can still use the counter value `wanted`, for which an item is
-/// encrypted. The counter value must be granted to the home node, or be at most [`SKIP_MAX`] above
-/// all granted values.
+/// Returns whether the node that sends the downlink can still use the frame counter `wanted`. The
+/// application has already encrypted the payload with that frame counter. Nodes reserve frame
+/// counters in advance, and a node can use any counter that it has reserved. A node can also use a
+/// frame counter that nobody has reserved yet, if doing so skips at most [`SKIP_MAX`] unreserved
+/// counters.
 fn can_number(session: &DeviceSession, ask: &PlanDownlink, wanted: u32) -> bool {
     let (counter, cursor) = match session.mac_version.is_1_1() {
         true => (&session.a_f_cnt_down, ask.a_cursor),

@@ -1,5 +1,7 @@
-//! Models how many downlink counter values are granted, and to which home node. The model also
-//! counts the granted counter values that may never have been used.
+//! Before a node sends downlinks to a device, the cluster reserves a range of frame counters for
+//! that node. This module predicts how many frame counters the cluster reserves, and for which
+//! node. The model also counts skipped frame counters. A reserved frame counter is counted as
+//! skipped when the cluster cannot be sure that a downlink used it.
 
 use clock::WallTime;
 use lorawan::DevEui;
@@ -11,15 +13,23 @@ use store::{Event, LogCode, LogLevel, Reply};
 
 use super::Model;
 
-/// Number of skipped counter values after which each grant has only one value.
+/// The limit on how many downlink frame counters a session can skip. After skipping this many
+/// counters, a session reserves only one at a time, so that fewer go unused. A device that
+/// implements a LoRaWAN version before 1.0.4 might reject a downlink if the frame counter jumps too
+/// far ahead.
 const SCARCE: u32 = 8_192;
-/// If the home node misses eight uplinks in a row, the log grants counter values to another node.
+/// The number of consecutive missed uplinks after which a device is reassigned to another node. A
+/// node misses an uplink if none of its gateways receives the frame. The node that takes over must
+/// be one whose gateways can hear the device. The cluster reserves a new range of downlink frame
+/// counters for the new node.
 const FAR: u8 = 8;
-/// Number of replies of each kind that are kept for retries.
+/// How many replies of each kind the state machine caches for one device. The cache is used to
+/// answer retried proposals. The cache distinguishes two kinds of reply: replies to `PlanDownlink`,
+/// and replies to `AcceptUplink` or `AcceptJoin`.
 const KEPT: usize = 2;
 
 impl Model {
-    /// Returns the first reply to a request, if the model still remembers it.
+    /// If the request is a retry, returns the original reply from the device's reply cache.
     pub(super) fn frame_answer(&self, dev_eui: DevEui, request: RequestId) -> Option<Reply> {
         let last = self.devices.get(&dev_eui)?.last_reply.iter();
         let earlier = self.earlier.get(&dev_eui).into_iter().flatten();
@@ -27,8 +37,9 @@ impl Model {
         all.find(|(asked, _)| *asked == request).map(|(_, reply)| reply.clone())
     }
 
-    /// Remembers a reply for retries. The model keeps each device's last two replies about received
-    /// frames, and its last two replies about planned downlinks.
+    /// Caches a reply so that a retry of the request receives the same reply. For each device, the
+    /// cache holds the last two replies to `PlanDownlink`. The cache also holds the device's last
+    /// two replies to `AcceptUplink` or `AcceptJoin`.
     pub(super) fn remember(&mut self, dev_eui: DevEui, request: RequestId, given: &Reply) {
         let Some(device) = self.devices.get_mut(&dev_eui) else { return };
         let before = device.last_reply.replace((request, given.clone()));
@@ -43,8 +54,8 @@ impl Model {
         });
     }
 
-    /// Writes a warning into the event log when a session starts to get its downlink counter values
-    /// one by one.
+    /// Logs a warning event when the number of skipped downlink frame counters first reaches the
+    /// limit.
     pub(super) fn tell_scarcity(&mut self, dev_eui: DevEui, was_scarce: bool) {
         let session = self.devices.get(&dev_eui).and_then(|device| device.session.as_ref());
         if !was_scarce && session.is_some_and(tells_scarcity) {
@@ -56,15 +67,18 @@ impl Model {
     }
 }
 
-/// Returns whether the session gets its downlink counter values one by one.
+/// Returns whether too many of the session's reserved downlink frame counters have gone unused. To
+/// limit the waste, the cluster then reserves only one frame counter at a time.
 pub(super) fn tells_scarcity(session: &DeviceSession) -> bool {
     session.traffic.is_some_and(|traffic| traffic.scarce)
 }
 
-/// Counts an accepted uplink, and grants downlink counter values. The log normally grants the
-/// counter values to the home node. If the home node misses [`FAR`] uplinks in a row, the log
-/// grants counter values to a node that has received the uplinks. From feature level 7 on, the home
-/// node gets no counter values either if it misses the first uplink.
+/// Updates the session's traffic statistics after an uplink is accepted. This function also
+/// reserves frame counters for future downlinks, normally for the node that handled the uplink.
+/// Each device is assigned to one node. A device is reassigned when its node has missed eight
+/// uplinks in a row ([`FAR`]). The device then moves to a node that heard the latest uplink. If no
+/// frame counters are reserved for the device yet, it is reassigned after only one missed uplink.
+/// This shortcut requires feature level 7.
 pub(super) fn grant_with_uplink(
     session: &mut DeviceSession,
     uplink: &AcceptUplink,
@@ -96,8 +110,9 @@ pub(super) fn grant_with_uplink(
     }
 }
 
-/// Grants counter values for a planned downlink. If the last grant belongs to another node, the
-/// requesting node gets only one value.
+/// Reserves frame counters for a planned downlink. A device might have just moved to another node,
+/// while its previous node still has a downlink to send. The cluster then reserves a single frame
+/// counter so that the device's previous node can send its last downlink.
 pub(super) fn grant_with_plan(
     session: &mut DeviceSession,
     home: NodeId,
@@ -139,10 +154,12 @@ fn grant_many(
     granted
 }
 
-/// Grants downlink counter values to a home node. If the last grant belongs to `home`, `home` keeps
-/// the unused counter values. If the home node has fewer than `length` / 2 unused counter values,
-/// the log grants additional ones. A grant to a new home node starts above all earlier grants. The
-/// unused values of the last grant are skipped.
+/// Reserves up to `length` consecutive downlink frame counters for the node `home`. If the node has
+/// already reserved frame counters for this device, it keeps the unused ones. The node's
+/// reservation is extended only if fewer than `length / 2` frame counters remain in it. A node that
+/// has no frame counters for this device receives a new range, which does not overlap any earlier
+/// range. A new range replaces the device's previous range, and the frame counters left in the
+/// previous range are recorded as skipped.
 pub(super) fn grant(
     counter: &mut DownlinkCounter,
     home: NodeId,
@@ -169,7 +186,8 @@ pub(super) fn grant(
     counter.grant
 }
 
-/// Returns the unused counter values of the newest grant; `None` if `home` has no grant.
+/// Returns the downlink frame counters that a node has reserved but not yet used. Returns `None` if
+/// the node has no frame counters reserved for this device.
 pub(super) fn remainder(
     counter: &DownlinkCounter,
     home: NodeId,
@@ -180,16 +198,19 @@ pub(super) fn remainder(
     Some(Grant { lo: held.lo.max(cursor), ..held })
 }
 
-/// Returns the counter value that a home node uses next. If the node has a grant, its next counter
-/// value is the first unused value of the grant. Without a grant, the next value is the first one
-/// above all grants.
+/// Returns the frame counter for the next downlink that the given node sends to the device. If the
+/// node has a reserved range of frame counters, this is the first unused counter in that range. If
+/// the node has no reserved range, the result is `counter.next`, the lowest counter that has never
+/// been reserved.
 pub(super) fn usable(counter: &DownlinkCounter, home: NodeId, cursor: Option<u32>) -> u32 {
     remainder(counter, home, cursor).map_or(counter.next, |own| own.lo)
 }
 
-/// Skips counter values up to `wanted`, the value for which an item was encrypted.
+/// Advances the downlink frame counter to `wanted`, the value that the application used to encrypt
+/// a queued payload.
 ///
-/// * Returns the first counter value that the home node can use after the skipped ones.
+/// * Returns the next frame counter that the node will use, or `None` if the node must first
+///   reserve a new range of counters.
 pub(super) fn jump(
     counter: &mut DownlinkCounter,
     home: NodeId,
@@ -209,21 +230,23 @@ pub(super) fn jump(
     None
 }
 
-/// Ends the newest grant, and counts its unused counter values as skipped.
+/// Cancels a node's current reservation of downlink frame counters. No downlink will ever use the
+/// remaining counters, so they are recorded as skipped.
 pub(super) fn end_grant(counter: &mut DownlinkCounter) {
     if let Some(grant) = counter.grant.take() {
         skip(counter, grant.hi - grant.lo);
     }
 }
 
-/// Adds `numbers` to the count of skipped counter values.
+/// Increases the count of skipped downlink frame counters by the given amount.
 pub(super) fn skip(counter: &mut DownlinkCounter, numbers: u32) {
     let skipped = counter.skipped.unwrap_or(0).saturating_add(numbers);
     counter.skipped = (skipped > 0).then_some(skipped);
 }
 
-/// Records that the device has received a downlink with this counter value. Counter values below
-/// `number` no longer count as skipped.
+/// Records that the device has received the downlink with frame counter `number`. A gap in the
+/// frame counters no longer matters after the device has received a later downlink. Frame counters
+/// below `number` are therefore no longer counted as skipped.
 pub(super) fn received(counter: &mut DownlinkCounter, number: u32) {
     let first = counter.grant.map_or(counter.next, |grant| grant.lo);
     let above = first.saturating_sub(number.saturating_add(1));
@@ -231,7 +254,8 @@ pub(super) fn received(counter: &mut DownlinkCounter, number: u32) {
     counter.skipped = (skipped > 0).then_some(skipped);
 }
 
-/// Returns the downlink counter to which the report of a gateway refers.
+/// Returns the session's AFCntDown or NFCntDown, depending on which counter the reported downlink
+/// used.
 pub(super) fn counter_of<'a>(
     session: &'a mut DeviceSession,
     record: &RecordTxAck,

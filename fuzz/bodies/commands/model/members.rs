@@ -13,8 +13,9 @@ impl Model {
         self.members.iter().filter(|(_, member)| member.status != MemberStatus::Revoked)
     }
 
-    /// * `given`: the reply that the log has returned. The log chooses the raft id of a new member,
-    ///   and must not choose an id that was given before.
+    /// * `given`: the reply that the real state machine returned. The reference model copies the
+    ///   new member's Raft ID from the state machine's reply instead of predicting it. The model
+    ///   only checks that the Raft ID has never been used before.
     pub(super) fn admit(
         &mut self,
         plate: &Nameplate,

@@ -1,11 +1,11 @@
-//! A simple model of the replicated state. The model uses plain maps and simple rules, without
-//! indexes and shared data. The rules of the model come from what Tern promises, and not from the
-//! code that applies entries.
+//! A simple reference model of the replicated state machine. The reference model uses plain maps
+//! and simple rules, with no indexes or shared data. The model's rules are derived from Tern's
+//! guarantees, not from the code that applies log entries.
 //!
-//! [`Model::decide`] accepts proposals one by one, and returns the reply that the log must give.
-//! The model does not contain the texts of refusals or the bytes of MAC requests. The effects of
-//! MAC answers on a session are tested in the crate `mac`. The model does not predict when the log
-//! deletes old event rows.
+//! [`Model::decide`] processes one proposal at a time and returns the reply that the real state
+//! machine must give. The reference model does not predict error messages or the encoded bytes of
+//! MAC requests. The `mac` crate tests how MAC answers affect a session. The deletion of old rows
+//! from the event log is not modelled.
 
 mod activation;
 mod clients;
@@ -34,18 +34,20 @@ pub(crate) use clients::ClientSession;
 /// The expected content of the replicated state.
 #[derive(Default)]
 pub(crate) struct Model {
-    /// The latest wall-clock time of all entries.
+    /// The latest wall-clock timestamp of any log entry applied so far.
     pub(crate) now: WallTime,
-    /// Leader time since the cluster was founded, in microseconds.
+    /// The cluster's age in microseconds. The age is measured with the monotonic clock of whichever
+    /// node is Raft leader.
     pub(crate) ticks: u64,
-    /// The feature level of the log.
+    /// The cluster's feature level: the version number that determines which commands and rules are
+    /// in effect.
     pub(crate) level: u32,
-    /// The id of the cluster; `None` before the cluster is founded.
+    /// The cluster's ID, or `None` before the cluster is founded.
     pub(crate) cluster: Option<Id>,
     pub(crate) members: BTreeMap<NodeId, Member>,
-    /// All raft ids that were ever given to a new member.
+    /// Every Raft ID that has ever been assigned to a new member.
     raft_ids: BTreeSet<NodeId>,
-    /// Whether the current entry has admitted a node.
+    /// Whether an earlier command in the current log entry has admitted a node to the cluster.
     admitted_now: bool,
     pub(crate) tenants: BTreeMap<Id, Tenant>,
     pub(crate) rights: BTreeMap<(Id, Id), TenantUser>,
@@ -57,32 +59,38 @@ pub(crate) struct Model {
     pub(crate) gateways: BTreeMap<GatewayEui, Gateway>,
     pub(crate) devices: BTreeMap<DevEui, Device>,
     pub(crate) sessions: BTreeMap<String, ClientSession>,
-    /// All messages that were ever stored for sessions, with the time of their publication.
+    /// Every MQTT message ever queued for a persistent session, with the time it was published.
     pub(crate) messages: BTreeMap<u64, (MqttMessage, WallTime)>,
     pub(crate) retained: BTreeMap<String, Retained>,
-    /// The last fencing number that was given to a client session.
+    /// The most recently issued fencing token. A new, higher fencing token is issued each time a
+    /// client connects to a persistent MQTT session.
     pub(crate) fences: u64,
-    /// Number of event rows that were written.
+    /// The total number of event rows written so far.
     pub(crate) row_count: u64,
-    /// The event rows of the current entry, without their identifiers.
+    /// The rows that the current Raft log entry has added to the event log. The reference model
+    /// leaves the `id` field of each row empty.
     pub(crate) rows: Vec<EventRow>,
-    /// Number of the oldest event row that still existed after the last log entry.
+    /// The sequence number of the oldest stored event. This field is updated only between Raft log
+    /// entries.
     pub(crate) first_row: u64,
-    /// The first reply to each command that is not about a frame.
+    /// Cached replies for answering retried requests. Replies to commands about a device's frames
+    /// (`AcceptUplink`, `AcceptJoin` and `PlanDownlink`) are cached per device, not here.
     answers: BTreeMap<RequestId, Reply>,
     answered: VecDeque<RequestId>,
-    /// Earlier replies about the frames of each device, with the newest first. The latest reply is
-    /// not in this map, but in the field `last_reply` of the device.
+    /// Each device's recent replies, newest first. A retried request is answered from this cache.
+    /// The newest reply is stored separately, in the device's `last_reply` field.
     pub(crate) earlier: BTreeMap<DevEui, Vec<(RequestId, Reply)>>,
-    /// The highest NFCntDown and AFCntDown that a device has reached with each DevAddr.
+    /// The highest NFCntDown and AFCntDown so far, per device and DevAddr.
     reached: BTreeMap<(DevEui, DevAddr), [DownlinkCounter; 2]>,
-    /// The highest session epoch and the highest JoinNonce of all deleted devices. A new device
-    /// starts with a higher epoch and JoinNonce than any deleted device.
+    /// The highest session number (`SessionEpoch`) and the highest JoinNonce among all deleted
+    /// devices. A new device's session numbers and JoinNonces start above those of all deleted
+    /// devices, so none is reused.
     epoch_floor: u32,
     join_nonce_floor: u32,
 }
 
-/// The reply to a command, or its refusal. The model's refusals contain no error text.
+/// The result of a command: either a reply or the reason for rejecting the command. The reference
+/// model leaves the error message of each rejection empty.
 type Decision = Result<Reply, Refusal>;
 
 const DONE: Decision = Ok(Reply::Done);
@@ -107,21 +115,21 @@ fn limit_reached() -> Refusal {
     Refusal::LimitReached(String::new())
 }
 
-/// Returns `refusal` as an error if `holds` is false.
+/// Checks a precondition, and returns the given error if the precondition is not met.
 fn need(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal) }
 }
 
-/// Checks the condition of a `Put`. A `Put` can require that the object exists, or that it does not
-/// exist.
+/// Checks the precondition of a `Put` command. A `Put` can require that the object exists, or that
+/// it does not exist.
 fn expect(must_exist: Option<bool>, exists: bool) -> Result<(), Refusal> {
     need(must_exist != Some(true) || exists, not_found())?;
     need(must_exist != Some(false) || !exists, already_exists())
 }
 
 impl Model {
-    /// Begins a log entry. The time of the state never decreases, even if the time of the entry is
-    /// earlier.
+    /// Starts applying a log entry. The cluster's wall-clock time advances to the entry's
+    /// timestamp, but never moves backwards.
     pub(crate) fn begin(&mut self, entry: &Entry) {
         self.rows.clear();
         self.admitted_now = false;
@@ -132,10 +140,12 @@ impl Model {
         self.sessions.retain(|_, session| session.ends_at.is_none_or(|end| end > ticks));
     }
 
-    /// Decides about one proposal, and returns the expected reply.
+    /// Applies one proposal to the reference model and returns the expected reply.
     ///
-    /// * `given`: the reply that the log has returned. The model stores this reply for retries of
-    ///   the request. The model also reads the length of the MAC requests from the reply.
+    /// * `given`: the reply that the real state machine returned. The model caches the state
+    ///   machine's reply, and expects the same reply if the request is retried. A reply to
+    ///   `PlanDownlink` lists the MAC commands to send. The reference model cannot predict MAC
+    ///   commands, so it copies them from the real state machine's reply.
     pub(crate) fn decide(&mut self, proposal: &Proposal, given: &Reply) -> Reply {
         let Proposal { request, command } = proposal;
         match command {
@@ -165,7 +175,7 @@ impl Model {
         reply
     }
 
-    /// Returns the first reply to a request; `None` if the model no longer stores this reply.
+    /// Returns the original reply to a request, or `None` if that reply is no longer cached.
     pub(crate) fn answer(&self, request: RequestId) -> Option<&Reply> {
         self.answers.get(&request)
     }
@@ -218,7 +228,8 @@ impl Model {
     }
 }
 
-/// Models the founding of the cluster, the starts of its nodes, and its feature level.
+/// Models three commands: creating the cluster, recording that a node has booted, and raising the
+/// feature level.
 impl Model {
     fn found(
         &mut self,
@@ -241,8 +252,8 @@ impl Model {
         DONE
     }
 
-    /// Records a start of a node. The node loses the grants and the client connections that it had
-    /// before the start.
+    /// Records that a node has booted. Any downlink frame counters that were reserved for the node
+    /// are invalidated, and the node's MQTT clients are marked as disconnected.
     fn boot(
         &mut self,
         node: NodeId,
@@ -260,7 +271,7 @@ impl Model {
         DONE
     }
 
-    /// Ends the grants of a node, and disconnects its clients.
+    /// Invalidates all downlink frame counter ranges that are reserved for a node.
     fn void(&mut self, node: NodeId) {
         for device in self.devices.values_mut() {
             for session in [&mut device.session, &mut device.pending_session].into_iter().flatten()
@@ -274,7 +285,7 @@ impl Model {
         }
     }
 
-    /// Records that a node has lost its connections to all MQTT clients.
+    /// Marks all of a node's MQTT clients as disconnected.
     fn lose_clients(&mut self, node: NodeId) {
         let connected = self.sessions.values().filter(|session| session.node == Some(node));
         let connected = connected.map(|session| session.client_id.clone());

@@ -51,8 +51,8 @@ impl Model {
         DONE
     }
 
-    /// Creates or changes a user. The command does not change the password of an existing user. If
-    /// the user becomes active or inactive, older logins end.
+    /// Creates or changes a user. The command does not change the password of an existing user.
+    /// Enabling or disabling a user invalidates all of the user's existing login sessions.
     pub(super) fn put_user(&mut self, put: &Put<User>) -> Decision {
         let value = &put.value;
         let old = self.users.get(&value.id);
@@ -91,8 +91,9 @@ impl Model {
         DONE
     }
 
-    /// Creates or changes an MQTT account. If the scope of the account changes, its sessions end,
-    /// because their queues can hold messages that the account is no longer allowed to read.
+    /// Creates or changes an MQTT account. An account's scope defines which topics it can access.
+    /// If an account's topic permissions change, its sessions are ended. The sessions' queues might
+    /// contain messages that the account is no longer allowed to read.
     pub(super) fn put_account(&mut self, put: &Put<MqttAccount>) -> Decision {
         let value = &put.value;
         let old = self.accounts.get(&value.name);
@@ -118,7 +119,7 @@ impl Model {
         DONE
     }
 
-    /// Removes the accounts with exactly this scope, and their sessions.
+    /// Removes every MQTT account whose scope equals `scope`, along with the account's sessions.
     pub(super) fn remove_accounts_of(&mut self, scope: MqttScope) {
         self.accounts.retain(|_, account| account.scope != scope);
         self.sessions.retain(|_, session| self.accounts.contains_key(&session.account));

@@ -1,5 +1,5 @@
-//! Models applications, device profiles, gateways and devices. The rules cover ownership, limits,
-//! and the deletion of dependent objects.
+//! Models applications, device profiles, gateways and devices. The modelled rules cover object
+//! ownership, tenant limits and cascading deletes.
 
 use mac::SessionEpoch;
 use store::model::{Application, Device, DeviceProfile, Gateway, MqttScope};
@@ -32,8 +32,8 @@ impl Model {
         DONE
     }
 
-    /// Removes an application, its devices, and the MQTT accounts that can read only this
-    /// application's topics.
+    /// Removes an application, along with its devices and all MQTT accounts that are scoped to the
+    /// application.
     pub(super) fn remove_application(&mut self, id: Id) {
         self.applications.remove(&id);
         let its = self.devices.values().filter(|device| device.application_id == id);
@@ -90,8 +90,9 @@ impl Model {
         Ok(application.tenant_id)
     }
 
-    /// Creates or changes a device. A new device has only its registration and its keys. A change
-    /// of an existing device does not affect its other data.
+    /// Creates or updates a device. A newly created device has registration data and any supplied
+    /// keys, but no session or queue. Updating an existing device changes only its registration
+    /// data.
     pub(super) fn put_device(&mut self, put: &Put<Device>) -> Decision {
         let value = &put.value;
         let old = self.devices.get(&value.dev_eui);
@@ -139,12 +140,14 @@ impl Model {
     }
 }
 
-/// Reports whether a limit allows one more object. The value 0 means no limit.
+/// Returns whether one more object can be added without exceeding `limit`. A `limit` of 0 means
+/// unlimited.
 fn fits(count: usize, limit: u32) -> bool {
     limit == 0 || u32::try_from(count).is_ok_and(|count| count < limit)
 }
 
-/// Returns a device as it is after its registration, without any history.
+/// Returns a copy of the device as if it had just been registered, with no sessions, queue or
+/// recorded activity.
 fn blank(value: &Device) -> Device {
     Device {
         session: None,

@@ -1,4 +1,5 @@
-//! Reads commands about devices: their frames, their downlink queue and their activation.
+//! Decodes fuzzer input into the commands that concern a device. There are commands for uplinks,
+//! downlinks, changes to the downlink queue, and device activation.
 
 use bytes::Bytes;
 use clock::WallTime;
@@ -16,8 +17,10 @@ use super::super::names::{address, device, gateway, item, join_eui, node, sealed
 use super::registry::mac_profile;
 use super::{Script, bit, op, two};
 
-/// Answers of devices to MAC requests: no answer, a device status, acceptance of all requests, a
-/// refusal, and an incomplete command.
+/// Test data for the MAC commands in an uplink. The first byte string contains no MAC commands, and
+/// the second contains a DevStatusAns. In the third byte string the device accepts all of the
+/// server's requests, and in the fourth it rejects them. The last byte string ends in a truncated
+/// command.
 const MAC_ANSWERS: [&[u8]; 5] = [
     &[],
     &[0x06, 128, 10],
@@ -33,7 +36,8 @@ fn lora() -> Modulation {
     Modulation::Lora { spreading_factor: 7, bandwidth_hz: 125_000, code_rate: CodeRate::Cr45 }
 }
 
-/// The data of a device that a node needs for a proposal; `None` if the device does not exist.
+/// The stored record of a device, from which the fuzzer builds commands. Holds `None` if the device
+/// does not exist.
 struct Known<'a>(Option<&'a Device>);
 
 impl<'a> Known<'a> {
@@ -49,8 +53,9 @@ impl<'a> Known<'a> {
         self.0?.pending_session.as_ref()
     }
 
-    /// Returns the session epoch that `choice` selects: the current one, the pending one, or an
-    /// older one.
+    /// Returns the `SessionEpoch` that identifies one of the device's sessions. The `choice`
+    /// argument selects the current session, the pending session or the previous session. A pending
+    /// session is one that an OTAA join has just created.
     fn epoch(&self, choice: u8) -> SessionEpoch {
         let current = self.session().map_or(SessionEpoch(1), |session| session.epoch);
         match choice {
@@ -60,9 +65,10 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Returns the cursor that a home node reports: the first unused counter value of its grant.
-    /// `choice` selects the result: no cursor, the grant's first value, the value after the grant,
-    /// or 0.
+    /// Generates a value for a command's `cursor` field. A node uses the `cursor` field to tell the
+    /// cluster which of its reserved downlink frame counters it will use next. Depending on
+    /// `choice`, this function returns `None`, 0, or the lower or upper bound of the node's
+    /// reserved frame counters.
     fn cursor(counter: Option<DownlinkCounter>, choice: u8) -> Option<u32> {
         let grant = counter?.grant;
         match choice {
@@ -75,13 +81,19 @@ impl<'a> Known<'a> {
 }
 
 impl Script<'_> {
-    /// Reads the arguments `[device, flags, what, extra]` of a command that accepts an uplink.
+    /// Decodes four input bytes into an `AcceptUplink` command. The four bytes are called `device`,
+    /// `flags`, `what` and `extra`.
     ///
-    /// * `flags`: 2 bits each for epoch and cursor, 1 bit each for node, ack, confirmed and missing
-    ///   port.
-    /// * `what`: 4 bits select the frame counter of the uplink, 2 bits its content, and 2 bits its
-    ///   time.
-    /// * `extra`: 4 bits for answers to MAC requests, 1 for ADR, and 3 for the receptions.
+    /// * `flags`: bits 0-1 select the device session. Bits 2-3 of `flags` select a value for the
+    ///   command's `cursor` field. Bit 4 of `flags` decides which of two test nodes proposes the
+    ///   command. Bit 5 sets ACK, bit 6 makes the uplink confirmed, and bit 7 omits the FPort.
+    /// * `what`: the low four bits of this byte select the uplink's frame counter. Bits 6-7 of this
+    ///   byte choose one of four predefined timestamps for the uplink. Bits 4-5 of this byte choose
+    ///   a fake hash for the frame. The state machine compares hashes to tell a retransmission from
+    ///   a different frame with the same counter.
+    /// * `extra`: bits 0-3 select which MAC commands the uplink carries, and bit 4 sets the ADR
+    ///   flag. Bits 5-7 of `extra` select the number of receiving gateways and the value of the
+    ///   command's `heard_by` field.
     pub(super) fn uplink(&mut self, model: &Model) -> Command {
         let (dev_eui, flags) = (device(self.pick(4)), self.byte());
         let (what, extra) = (self.byte(), self.byte());
@@ -136,9 +148,11 @@ impl Script<'_> {
         }))
     }
 
-    /// Reads the arguments `[device, nonce, flags]` of a command that accepts a join. The flags
-    /// encode the JoinNonce (2 bits), the join server (1), the address (2), the node (1) and the
-    /// time (2).
+    /// Decodes the input bytes `[device, nonce, flags]` into an `AcceptJoin` command. Bits 0-1 of
+    /// `flags` decide whether the JoinNonce is correct or off by one. Bit 2 of `flags` picks one of
+    /// two predefined JoinEUIs, and bits 3-4 pick a predefined DevAddr. Bit 5 of `flags` decides
+    /// which of two test nodes proposes the command. Bits 6-7 of `flags` set the join-request's
+    /// timestamp to the current time, an earlier time or a later time.
     pub(super) fn join(&mut self, model: &Model) -> Command {
         let (dev_eui, nonce, flags) = (device(self.pick(4)), self.byte(), self.byte());
         let known = Known::of(model, dev_eui);
@@ -167,8 +181,9 @@ impl Script<'_> {
             expected_join_nonce,
             dev_addr: address(two(flags, 3)),
             mac_version: profile.map_or(MacVersion::V1_0_4, |profile| profile.mac.mac_version),
-            // Each accepted join writes an event row. The keys are derived from the number of event
-            // rows, so each join gets different keys.
+            // Every OTAA join must produce new session keys. As a fake session key, the fuzzer uses
+            // a counter: the total number of events logged so far. Every accepted join logs an
+            // event, so no two joins get the same key.
             keys: sealed_by_join(model.row_count),
             rx1_delay_s: 1,
             rx1_dr_offset: 0,
@@ -183,9 +198,13 @@ impl Script<'_> {
         }))
     }
 
-    /// Reads the arguments `[device, flags, space]` of a command that plans a downlink. The flags
-    /// encode the epoch (2 bits), the cursor (2), the node (1), whether the node needs only a
-    /// counter value (1), and the cursor of LoRaWAN 1.1 (2).
+    /// Decodes the input bytes `[device, flags, space]` into a `PlanDownlink` command. The third
+    /// input byte (`space`) determines the maximum size of the downlink's payload. Bits 0-1 of
+    /// `flags` select the device session. Bit 4 of `flags` decides which of two test nodes proposes
+    /// the command. If bit 5 is set, the node asks the cluster for a downlink frame counter but not
+    /// for a queued payload. The command also reports the node's current position in each range of
+    /// frame counters that it has reserved. The fuzzer chooses the reported NFCntDown value with
+    /// bits 2-3 of `flags`, and the reported AFCntDown value with bits 6-7.
     pub(super) fn plan(&mut self, model: &Model) -> Command {
         let (dev_eui, flags, space) = (device(self.pick(4)), self.byte(), self.byte());
         let known = Known::of(model, dev_eui);
@@ -204,13 +223,16 @@ impl Script<'_> {
         })
     }
 
-    /// Reads the arguments `[device, item, flags]` of a command that reports a downlink as sent or
-    /// refused.
+    /// Decodes the input bytes `[device, item, flags]` into a `RecordTxAck` command, which records
+    /// whether a gateway transmitted a downlink.
     ///
-    /// * `item`: 0 to 5 is the number of an item, 6 and 7 mean no item, and a higher value selects
-    ///   an item of the queue.
-    /// * `flags`: 2 bits each for status, downlink counter value and epoch, 1 bit for the counter
-    ///   of LoRaWAN 1.1, 1 bit for the gateway.
+    /// * `item`: this input byte selects one of three ways to fill in the command's queue item ID.
+    ///   Byte values 0 to 5 select a predefined ID. Byte values 6 and 7 leave the queue item ID
+    ///   empty. Byte values from 8 up select the ID of a downlink that is currently in the device's
+    ///   queue.
+    /// * `flags`: bits 0-1 select the gateway's TX status, bits 2-3 the downlink frame counter, and
+    ///   bits 4-5 the device session. If bit 6 of `flags` is set, the downlink used AFCntDown
+    ///   instead of NFCntDown. Bit 7 of `flags` decides which of two test gateways sent the report.
     pub(super) fn tx_ack(&mut self, model: &Model) -> Command {
         let (dev_eui, number, flags) = (device(self.pick(4)), self.byte(), self.byte());
         let known = Known::of(model, dev_eui);
@@ -246,7 +268,7 @@ impl Script<'_> {
             item_id,
             status: STATUSES[usize::from(two(flags, 0))],
             gateway: gateway(u8::from(bit(flags, 7))),
-            // Each downlink has its own identifier, as a home node would choose it.
+            // Give each downlink a distinct ID, as a real node would.
             downlink_id: f_cnt_down << 1 | u32::from(a_counter),
             frequency_hz: 868_100_000,
             eirp_dbm: 14,
@@ -255,12 +277,15 @@ impl Script<'_> {
         })
     }
 
-    /// Reads the arguments `[device, item, flags, kind]` of a command that adds an item to a
-    /// downlink queue.
+    /// Decodes the input bytes `[device, item, flags, kind]` into a command that adds an item to a
+    /// device's downlink queue.
     ///
-    /// * `flags`: 2 bits for confirmation, 3 for the length, and 3 for the counter value of an
-    ///   encrypted item.
-    /// * `kind`: 2 bits for the port, 2 for the expiry, and 4 for the state.
+    /// * `flags`: bit 0 makes the downlink confirmed, and bits 2-4 select the payload length. Bits
+    ///   5-7 of `flags` can mark the payload as already encrypted by the application. For an
+    ///   encrypted payload, bits 5-7 of `flags` also choose the frame counter that was used to
+    ///   encrypt it.
+    /// * `kind`: bits 0-1 select the FPort, bits 2-3 the expiry time, and bits 4-7 the item's
+    ///   initial state.
     pub(super) fn enqueue(&mut self, model: &Model) -> Command {
         let (dev_eui, number) = (device(self.pick(4)), self.pick(6));
         let (flags, kind) = (self.byte(), self.byte());
@@ -286,7 +311,8 @@ impl Script<'_> {
                 2 => Some(moment(model, 0)),
                 _ => Some(moment(model, 3)),
             },
-            // An imported queue can contain items that the former server has already sent.
+            // A queue imported from another network server can contain items that were already
+            // sent.
             state: match kind >> 4 {
                 14 => ItemState::HandedOut,
                 15 => ItemState::AwaitsAck { f_cnt_down: next, since: model.now },
@@ -297,8 +323,9 @@ impl Script<'_> {
         Command::Enqueue { dev_eui, item }
     }
 
-    /// Reads a command about a device's queue, activation, keys or deletion. The first argument is
-    /// the device. Further arguments depend on the opcode.
+    /// Decodes one of the commands that manage a device. These commands register, activate,
+    /// deactivate or delete the device, or change its keys or downlink queue. The first input byte
+    /// selects the device. Any further bytes depend on the opcode.
     pub(super) fn device_command(&mut self, opcode: u8) -> Command {
         let dev_eui = device(self.pick(4));
         match opcode {
@@ -322,10 +349,11 @@ impl Script<'_> {
         }
     }
 
-    /// Reads the arguments `[flags, counters]` of a command that activates a device by
-    /// personalisation (ABP). The flags encode the address (1 bit), an imported session (1), and
-    /// the LoRaWAN version (2). `counters` encodes the next uplink counter (2 bits) and the next
-    /// downlink counter (2).
+    /// Decodes the input bytes `[flags, counters]` into a command that activates a device by
+    /// personalisation (ABP). In `flags`, bit 0 picks one of two DevAddrs, and bit 1 marks the
+    /// session as imported rather than ABP. Bits 2-3 of `flags` select the LoRaWAN version. In
+    /// `counters`, bits 0-1 select the initial uplink frame counter, and bits 2-3 select the
+    /// initial downlink frame counter.
     fn activate(&mut self, dev_eui: DevEui) -> Command {
         let (flags, counters) = (self.byte(), self.byte());
         let dev_addr = address(flags % 2);
@@ -336,7 +364,8 @@ impl Script<'_> {
         let activation = AbpActivation {
             dev_addr,
             mac_version,
-            // Sessions with the same address have the same keys.
+            // The keys depend only on the DevAddr, so reactivating a device with the same DevAddr
+            // reuses its keys.
             keys: sealed(200 + flags % 2),
             f_cnt_up: [0, 8, 1, u32::MAX][usize::from(two(counters, 0))],
             n_f_cnt_down: first,
@@ -350,19 +379,22 @@ impl Script<'_> {
         let profile = mac_profile(0);
         let mut session = activate_abp(activation, &profile).expect("EU868 is known");
         session.abp = !bit(flags, 1);
-        // The log ignores the session epoch in this command.
+        // Any value will do here, because the state machine overwrites the `epoch` field when it
+        // activates the session.
         session.epoch = SessionEpoch(counters.into());
         Command::Activate { dev_eui, session: Box::new(session) }
     }
 }
 
-/// Returns one of four times: now, 1 s ago, 100 s ago, or in 100 s.
+/// Returns one of four timestamps: now, 1 s ago, 100 s ago, or 100 s from now.
 fn moment(model: &Model, choice: u8) -> WallTime {
     let seconds = [0, -1, -100, 100][usize::from(choice)] * 1_000_000;
     WallTime::from_unix_micros(model.now.unix_micros().saturating_add(seconds))
 }
 
-/// Returns the node that received the uplink, if this is not the home node.
+/// Returns the `heard_by` field for an uplink. The field is `None` if the device's home node
+/// received the uplink directly from a gateway. If the device's home node did not hear the uplink
+/// itself, `heard_by` names the node with the best reception.
 fn heard_by(extra: u8) -> Option<NodeId> {
     match extra >> 5 {
         1 => Some(node(0)),
@@ -371,7 +403,9 @@ fn heard_by(extra: u8) -> Option<NodeId> {
     }
 }
 
-/// Returns the receptions of an uplink: none, one, or more than an event can contain.
+/// Returns the list of gateway receptions for an uplink. Depending on the fuzz input, the list is
+/// empty, has one entry, or has 33 entries. The case with 33 gateway receptions deliberately
+/// exceeds the limit for one uplink event.
 fn receptions(extra: u8, now: WallTime) -> Vec<Reception> {
     let count = match extra >> 5 {
         0..6 => 0,

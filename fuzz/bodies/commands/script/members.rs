@@ -1,4 +1,4 @@
-//! Reads commands about the members of the cluster.
+//! Decodes fuzzer input into cluster membership commands.
 
 use mac::NodeId;
 use store::limits::FEATURE_LEVEL;
@@ -8,7 +8,7 @@ use super::super::model::Model;
 use super::super::names::{node, text};
 use super::{Script, bit, two};
 
-/// Number of different node keys and node names.
+/// The number of distinct node identities (key and name) that the fuzzer can use.
 const PLATES: u8 = 12;
 const STATUSES: [MemberStatus; 7] = [
     MemberStatus::Joining,
@@ -25,9 +25,11 @@ fn plate(key: u8, name: u8) -> Nameplate {
 }
 
 impl Script<'_> {
-    /// Reads the arguments `[node, flags]` of a command that reports the start of a node. The flags
-    /// encode the boot number, the feature level, and whether the node reports its name and
-    /// address.
+    /// Decodes the input bytes `[node, flags]` into a `Boot` command, which records that a node has
+    /// booted. The command usually increments the node's boot counter. To simulate a stale `Boot`
+    /// command, `flags` can instead leave the boot counter unchanged or decrement it. The `flags`
+    /// byte can also make the node look like an older binary, with a lower feature level. One bit
+    /// of `flags` decides whether the `Boot` command includes the node's name and address.
     pub(super) fn boot(&mut self, model: &Model) -> Command {
         let (node, flags) = (node(self.pick(4)), self.byte());
         let known = model.members.get(&node).map_or(0, |member| member.boot);
@@ -40,9 +42,13 @@ impl Script<'_> {
         Command::Boot { node, boot, feature_level: FEATURE_LEVEL - u32::from(flags >= 224), plate }
     }
 
-    /// Reads the arguments `[key, flags]` of a command that admits a node. The flags encode the
-    /// feature level, and whether the node uses the name of another node. The flags also encode
-    /// which member the node replaces: none, the last, the first, or any.
+    /// Decodes two input bytes into a command that adds a node to the cluster. The first byte
+    /// (`key`) picks the new node's identity key, and the second byte holds the `flags`. If bit 7
+    /// of `flags` is set, the new node pretends to run an older version of Tern (the previous
+    /// feature level). If bit 0 of `flags` is set, the new node uses another node's name. The
+    /// `flags` byte can also make the new node replace an existing cluster member. Bits 4-5 of
+    /// `flags` choose which member to replace. The replaced member is either the one with the
+    /// highest ID, the one with the lowest ID, or one selected by `key`.
     pub(super) fn admit(&mut self, model: &Model) -> Command {
         let (key, flags) = (self.pick(PLATES), self.byte());
         let name = if bit(flags, 0) { (key + 1) % PLATES } else { key };
@@ -56,15 +62,16 @@ impl Script<'_> {
         Command::AdmitMember { plate: plate(key, name), feature_level, replaces }
     }
 
-    /// Reads the arguments `[member, status]` of a command that sets a member's status.
+    /// Decodes the input bytes `[member, status]` into a command that sets a cluster member's
+    /// status.
     pub(super) fn status(&mut self, model: &Model) -> Command {
         let number = self.byte();
         let node = self.member(model, number);
         Command::SetMemberStatus { node, status: STATUSES[usize::from(self.pick(7))] }
     }
 
-    /// Returns the member with the index `number`. If the index is too high, returns a node outside
-    /// the cluster.
+    /// Returns the ID of the cluster member at index `number` in the member list. If `number` is
+    /// past the end of the member list, returns a node ID that belongs to no member.
     fn member(&self, model: &Model, number: u8) -> NodeId {
         model.members.keys().nth(number.into()).copied().unwrap_or_else(|| node(100))
     }

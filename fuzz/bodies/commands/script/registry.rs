@@ -1,5 +1,6 @@
-//! Reads commands about the registry: tenants, users, API keys, MQTT accounts, applications,
-//! profiles, gateways and devices.
+//! Decodes fuzzer input into commands that create, update or delete registered objects, such as
+//! applications and gateways. The registry holds tenants, users, API keys, MQTT accounts,
+//! applications, profiles, gateways and devices.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +19,9 @@ use super::super::names::{
 };
 use super::{Script, bit, op, two};
 
-/// Returns whether a `Put` requires that the object exists (`true`) or does not exist (`false`);
-/// `None` for no condition. The condition is encoded in the lowest two bits of `flags`.
+/// Returns the precondition for a `Put` command: `Some(true)` if the object must exist,
+/// `Some(false)` if it must not exist, and `None` if either is fine. The precondition is encoded in
+/// the lowest two bits of `flags`.
 pub(super) const fn must_exist(flags: u8) -> Option<bool> {
     match two(flags, 0) {
         1 => Some(false),
@@ -37,8 +39,9 @@ fn tags(number: u8) -> Tags {
 }
 
 impl Script<'_> {
-    /// Reads a command about the registry. The first argument of every command is `[number]`. A
-    /// `Put` has `[flags]` as its second argument.
+    /// Decodes a registry command. The first byte after the opcode selects the tenant, user or
+    /// other object that the command affects. For a `Put` command, which creates or updates an
+    /// object, an additional `flags` byte is read from the fuzz input.
     pub(super) fn registry_command(&mut self, opcode: u8) -> Command {
         match opcode {
             op::PUT_APPLICATION => self.put_application(),
@@ -67,7 +70,9 @@ impl Script<'_> {
         }
     }
 
-    /// Normally the application `n` belongs to the tenant `n / 2`.
+    /// Builds a command that creates or updates an application. Applications 0 and 1 belong to
+    /// tenant 0, and application 2 belongs to tenant 1. Setting bit 7 of `flags` swaps the two test
+    /// tenants, so the command names the wrong owner for the application.
     fn put_application(&mut self) -> Command {
         let (number, flags) = (self.pick(3), self.byte());
         let owner = if bit(flags, 7) { 1 - number / 2 } else { number / 2 };
@@ -84,8 +89,9 @@ impl Script<'_> {
         ))
     }
 
-    /// Reads the arguments `[number, flags, kind]` of a command that creates or changes a device
-    /// profile. The profile belongs to the first tenant, to the second tenant, or to all tenants.
+    /// Decodes the input bytes `[number, flags, kind]` into a command that creates or updates a
+    /// device profile. The `kind` byte selects the profile's LoRaWAN settings. The profile belongs
+    /// to one of the two test tenants, or is shared by all tenants.
     fn put_profile(&mut self) -> Command {
         let (number, flags, kind) = (self.pick(3), self.byte(), self.byte());
         let owner = if bit(flags, 7) { 0 } else { number };
@@ -145,8 +151,8 @@ impl Script<'_> {
         ))
     }
 
-    /// Reads the arguments `[tenant, user, flags]` of a command that gives a user rights in a
-    /// tenant.
+    /// Decodes the input bytes `[tenant, user, flags]` into a command that sets a user's
+    /// permissions in a tenant.
     fn set_rights(&mut self) -> Command {
         let (tenant_id, user_id) = (tenant(self.pick(2)), user(self.pick(2)));
         let flags = self.byte();
@@ -154,7 +160,7 @@ impl Script<'_> {
         Command::SetTenantUser { tenant_id, user_id, rights: (!bit(flags, 0)).then_some(rights) }
     }
 
-    /// Reads the arguments `[number, tenant]` of a command that creates an API key.
+    /// Decodes the input bytes `[number, tenant]` into a command that creates an API key.
     fn create_api_key(&mut self) -> Command {
         let (number, owner) = (self.pick(2), self.pick(3));
         Command::CreateApiKey(ApiKey {
@@ -168,8 +174,8 @@ impl Script<'_> {
         })
     }
 
-    /// Reads the arguments `[number, flags, scope]` of a command that creates or changes an MQTT
-    /// account.
+    /// Decodes the input bytes `[number, flags, scope]` into a command that creates or updates an
+    /// MQTT account.
     fn put_account(&mut self) -> Command {
         let (number, flags, scope) = (self.pick(3), self.byte(), self.pick(6));
         Command::PutMqttAccount(put(
@@ -189,9 +195,12 @@ impl Script<'_> {
         ))
     }
 
-    /// Reads the arguments `[flags, belongings]` of a command that creates or changes a device. The
-    /// flags encode the name (2 bits) and four settings: unchecked frame counter, disabled device,
-    /// JoinEUI, keys. The second argument chooses the application and the profile.
+    /// Reads two input bytes and builds a command that creates or updates a device. The first byte
+    /// is `flags`. The second byte selects the application and the profile that the device belongs
+    /// to. In `flags`, bit 2 turns off the frame counter check. To disable the device, bit 3 of
+    /// `flags` must be set and the second input byte must be at least 128. The device has a JoinEUI
+    /// if bit 4 of `flags` is set, and root keys if bit 5 is set. Bits 6-7 pick one of four device
+    /// names.
     pub(super) fn put_device(&mut self, dev_eui: DevEui) -> Command {
         let (flags, belongings) = (self.byte(), self.byte());
         let keys = DeviceKeys {
@@ -230,8 +239,8 @@ impl Script<'_> {
     }
 }
 
-/// Returns the command that founds a cluster. Every history begins with this command. The log
-/// accepts the founding of a cluster only once.
+/// Returns the command that founds a cluster. Every fuzz run begins with this command. A cluster
+/// can be created only once, so the state machine rejects a second `Found` command.
 pub(crate) fn found() -> Command {
     Command::Found {
         cluster_id: CLUSTER,
@@ -263,8 +272,10 @@ fn new_user(number: u8, flags: u8) -> User {
     }
 }
 
-/// Converts a byte into a MAC profile. The bits of the byte encode LoRaWAN version (2), region (2),
-/// OTAA (1), timeout of confirmed downlinks (1), status requests (1) and receive delay (1).
+/// Decodes one input byte into the LoRaWAN settings of a device profile. Bits 0-1 select the
+/// LoRaWAN version, and bits 2-3 select the region. Bit 4 disables OTAA, and bit 5 enables a
+/// timeout for confirmed downlinks. Bit 6 of the input byte enables device status requests, and bit
+/// 7 raises the RX1 delay from 1 s to 5 s.
 pub(super) fn mac_profile(kind: u8) -> MacProfile {
     let versions = [MacVersion::V1_0_4, MacVersion::V1_0_2, MacVersion::V1_1_0, MacVersion::V1_0_4];
     let region = ["EU868", "EU868", "US915", "MOON1"][usize::from(two(kind, 2))];
