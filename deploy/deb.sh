@@ -2,7 +2,7 @@
 # Builds the Debian package around a binary, and prints the path of the package. Needs dpkg-dev.
 #   deploy/deb.sh BINARY FOLDER
 #   DEB_VERSION=..       default: the version of the binary and the time of the last commit
-#   DEB_MAINTAINER=..    "Name <address>" of whoever hands out the package
+#   DEB_MAINTAINER=..    "Name <address>" of the package's maintainer
 #   DEB_COMPRESSION=..   xz (default), gzip or none
 set -euo pipefail
 if [ $# -ne 2 ]; then

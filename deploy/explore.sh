@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Looks for failures that nobody has seen: every scenario on fresh seeds, and property tests with
+# Looks for new failures: every scenario on fresh seeds, and property tests with
 # fresh values, on one core at the lowest priority. It halts while `make test` or `make bench` runs
 # in this tree.
 #   deploy/explore.sh [SECONDS]   how long, 600 by default; builds and pauses do not count

@@ -41,7 +41,7 @@ pub enum ClientFact {
     /// A simulated client sends an API request or receives the response.
     Call(HistoryEvent),
     /// A device has sent an uplink, or a client has published an MQTT message. The checker reports
-    /// an error if a client receives an uplink or message that nobody has sent yet.
+    /// an error if a client receives an uplink or message that has not been sent yet.
     Sent {
         /// The device that sent the uplink, or the topic of the MQTT message.
         key: String,
@@ -211,7 +211,7 @@ impl ClientOracle {
                 let sent = self.sent.get(key).is_some_and(|values| values.contains(value));
                 if !sent {
                     wrong.push(format!(
-                        "phantom: {feed} shows {client} {value} of {key}, which no client sent"
+                        "phantom: {feed} shows {client} {value} of {key}, which was never sent"
                     ));
                 }
                 wrong.extend(cursor.and_then(|cursor| self.advance(client, feed, cursor)));

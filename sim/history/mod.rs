@@ -6,8 +6,8 @@
 //!   queue. At the end of a run, [`Book`] checks that the recorded calls are linearizable (see
 //!   [`linear`]).
 //! * [`ClientOracle`] checks each response and event as soon as a client receives it. A client must
-//!   never see data that nobody wrote, must never see older data after newer data, and must see its
-//!   own writes.
+//!   never see data that was never written, must never see older data after newer data, and must
+//!   see its own writes.
 //! * [`Register`] and [`Queue`] are reference models that define the correct responses. The
 //!   server's actual responses are compared against these models.
 //!

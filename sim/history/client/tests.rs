@@ -312,5 +312,5 @@ fn a_feed_goes_forward_within_a_connection_and_may_repeat_after_one() {
     one(&fed([opened(None), shown(4, "x"), shown(4, "x")]), "events shows c 4 after 4");
     one(&fed([opened(None), shown(4, "x"), shown(3, "y")]), "events shows c 3 after 4");
     one(&fed([opened(Some(4)), shown(4, "x")]), "events shows c 4 after 4");
-    one(&fed([opened(None), shown(4, "z")]), "z of device 1, which no client sent");
+    one(&fed([opened(None), shown(4, "z")]), "z of device 1, which was never sent");
 }

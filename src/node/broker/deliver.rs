@@ -415,7 +415,7 @@ pub(super) fn is_full(session: &Session<Held>, limit: usize) -> bool {
 }
 
 /// Returns whether a message must be added to the queues of persistent sessions. For a retained
-/// message with QoS 1 or 2, the result is always `true`, even if nobody subscribes to the topic
+/// message with QoS 1 or 2, the result is always `true`, even if the topic has no subscribers
 /// yet. This costs no extra Raft proposal, because every retained message is already stored through
 /// the Raft log. A persistent session might subscribe to the topic just before the retained message
 /// is committed. Queueing the message at commit time ensures that this new subscriber receives it.

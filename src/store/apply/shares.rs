@@ -67,8 +67,8 @@ impl State {
     /// other members of the group.
     ///
     /// * `ends`: whether the departing member's session is ending. Normally, the queued messages
-    ///   move only to subscribers that are connected. If that member's session is ending and nobody
-    ///   else in the group is connected, the messages are queued for offline members instead.
+    ///   move only to subscribers that are connected. If that member's session is ending and no
+    ///   other member is connected, the messages are queued for offline members instead.
     pub(super) fn hand_on(&mut self, client_id: &str, ends: bool, applied: &mut Applied) {
         let Some(session) = self.client_sessions.get(client_id).cloned() else { return };
         if session.queue.is_empty() || sabotage::planted(Bug::SharedNotHandedOn) {

@@ -487,7 +487,7 @@ fn choose(
 /// Returns whether the node that sends the downlink can still use the frame counter `wanted`. The
 /// application has already encrypted the payload with that frame counter. Nodes reserve frame
 /// counters in advance, and a node can use any counter that it has reserved. A node can also use a
-/// frame counter that nobody has reserved yet, if doing so skips at most [`SKIP_MAX`] unreserved
+/// frame counter that no node has reserved yet, if doing so skips at most [`SKIP_MAX`] unreserved
 /// counters.
 fn can_number(session: &DeviceSession, ask: &PlanDownlink, wanted: u32) -> bool {
     let (counter, cursor) = match session.mac_version.is_1_1() {
