@@ -248,10 +248,8 @@ impl<W: World> NodeLoop<W> {
 
     fn ask_cluster(&self, call: CallId, ask: ClusterAsk) {
         let registrar = Registrar { world: self.world.clone(), desk: Arc::clone(&self.desk) };
-        let local = self.local.clone();
-        detach::<W::Runtime>(self.peers.clone().while_open(async move {
-            local.push(Local::Answer(call, registrar.answer(ask).await));
-        }));
+        let serving = registrar.serve(call, ask, self.local.clone());
+        detach::<W::Runtime>(self.peers.clone().while_open(serving));
     }
 
     fn hand_over(&self) {

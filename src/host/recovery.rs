@@ -19,8 +19,8 @@ use crate::desk::Office;
 use crate::disk::Disk;
 use crate::forming::{FormError, draw_id, intent_of};
 use crate::identity::{Identity, Intent};
-use crate::membership::Registrar;
-use crate::message::local::{CallReply, Ended, Local, said};
+use crate::membership::{Handled, Registrar};
+use crate::message::local::{Ended, Local, said};
 use crate::message::peer::{Answer, Ask, Contact};
 use crate::message::raft::VoteForm;
 use crate::peer::Peers;
@@ -168,13 +168,17 @@ impl<W: World> Registrar<W> {
     /// * Errors: recovery is unnecessary, because the cluster still has a majority. Recovery is
     ///   also refused if another node has a longer log, or if this node's data is too old. The
     ///   error text says what the operator can do instead.
-    pub(crate) async fn recover(&self, office: &Arc<Office<W>>, end_sessions: bool) -> CallReply {
+    pub(crate) async fn recover(
+        &self,
+        office: &Arc<Office<W>>,
+        end_sessions: bool,
+    ) -> Result<Handled<W>, ApiError> {
         self.may_recover(office, end_sessions).await.map_err(ApiError::Conflict)?;
         let intent = Intent::Recover { from: office.identity.cluster, end_sessions };
         let kept = self.world.keep(Kept::Intent, Some(&intent.encode()));
         kept.map_err(|error| ApiError::Conflict(format!("cannot store this decision: {error}")))?;
-        office.local.push(Local::End(Ended::Recover));
-        said("underway", RECOVERING, &self.desk.peers.hello().name)
+        let reply = said("underway", RECOVERING, &self.desk.peers.hello().name);
+        Ok(Handled { reply, restart: Some(Local::End(Ended::Recover)) })
     }
 
     async fn may_recover(&self, office: &Arc<Office<W>>, end_sessions: bool) -> Result<(), String> {

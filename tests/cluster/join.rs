@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use tests::relay::{Relay, Trick, Way};
 use tests::{Tern, eventually};
 
 use super::{
@@ -244,4 +245,21 @@ fn what_is_said_of_a_cluster() {
     assert_eq!(list[1]["health_decay"], json!(100));
     let cookie = n1.ok(&["cluster", "cookie", "new"]);
     assert!(cookie.trim().len() >= 43, "{cookie}");
+}
+
+/// A node restarts as soon as it has accepted an invitation, so its answer can get lost. The
+/// command must still report success, and must not blame the node for being a member already.
+#[test]
+fn a_join_succeeds_when_the_answer_to_the_invitation_is_lost() {
+    reproduce("join::a_join_succeeds_when_the_answer_to_the_invitation_is_lost");
+    let [n1, n2] = singles();
+    add_device(&n1, DEVICE);
+    let relay = Relay::start(([127, 0, 0, 1], 0).into(), n2.peers());
+    // The first two messages of `n2` are its half of the handshake and its greeting.
+    relay.meddle(Way::Down, 2, Trick::Omit);
+    let said = n1.ok(&["cluster", "join", &relay.address().to_string()]);
+    assert!(said.starts_with("Join the cluster successfully.\n"), "{said}");
+    assert_eq!(relay.meddled(), [0]);
+    members_are(&n1, &[1, 2]);
+    devices_are(&n2, &[DEVICE]);
 }

@@ -1,11 +1,13 @@
 //! Tests how nodes leave a cluster, and how running or dead nodes are removed from it.
 
 use serde_json::json;
+use tests::relay::Weather;
 use tests::{Tern, eventually};
 
+use super::wire::behind;
 use super::{
-    SOON, add_device, cluster_of, devices_are, members_are, name, place, refused, reproduce,
-    set_aside, singles,
+    SOON, add_device, cluster_of, devices_are, joined, members_are, name, place, prepared, refused,
+    reproduce, set_aside, singles,
 };
 
 const DEVICE: &str = "70b3d57ed0001234";
@@ -171,4 +173,20 @@ fn a_drained_node_passes_the_leadership_on() {
     });
     let (status, body) = leading.get("/health/ready").unwrap();
     assert!(status == 503 && body.contains("\"draining\""), "{status} {body}");
+}
+
+/// The other members can complete a node's departure before that node has received the log entry
+/// for it. The node then restarts without having answered the command, which must still succeed.
+#[test]
+fn a_node_that_lags_behind_reports_that_it_has_left() {
+    reproduce("leave::a_node_that_lags_behind_reports_that_it_has_left");
+    let mut nodes = [1, 2, 3].map(prepared);
+    let relay = behind(&mut nodes[2]);
+    let [n1, _n2, n3] = joined(nodes);
+    // The leader sends log entries over its own connection to `n3`, which the proxy holds up.
+    relay.weather(Weather { blackhole: true, ..Weather::default() });
+    let said = n3.ok(&["cluster", "leave"]);
+    assert!(said.starts_with("Leave the cluster successfully.\n"), "{said}");
+    members_are(&n1, &[1, 2]);
+    members_are(&n3, &[3]);
 }

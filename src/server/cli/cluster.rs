@@ -171,8 +171,8 @@ pub(super) fn await_join(answer: &Value, client: &Client, out: &Out) -> Result<(
     finish(JOINED, &info, out)
 }
 
-/// Retries a request while the node is restarting. If an earlier attempt had already succeeded, the
-/// response to the retry says so.
+/// Retries a request while the node is restarting, for example because another node has invited it
+/// at the same moment.
 fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, CliError> {
     let since = Instant::now();
     let mut starts = false;
@@ -266,14 +266,23 @@ fn is_another(before: &Value, info: &Value) -> bool {
 fn leave(client: &Client, out: &Out) -> Result<(), CliError> {
     let before = client.get("/api/v1/cluster")?;
     let own = before["name"].as_str().unwrap_or_default().to_owned();
-    client.post("/api/v1/cluster/leave", &json!({}))?;
+    // The other members can remove this node before it has answered. The node then restarts, and
+    // reports an unknown outcome. The node's next responses show whether it has left.
+    let unknown = match client.post("/api/v1/cluster/leave", &json!({})) {
+        Ok(_) => None,
+        Err(error) if error.to_string().starts_with(UNKNOWN) => Some(error),
+        Err(error) => return Err(error),
+    };
     let mut progress = Progress { shown: String::new(), since: Instant::now() };
     loop {
         match client.get("/api/v1/cluster") {
             Ok(info) if is_another(&before, &info) => {
                 return finish(LEFT, &info, out);
             }
-            Ok(_) => progress.show(&format!("{own} leaves")),
+            Ok(info) => match unknown {
+                Some(error) if info["clusterId"] == before["clusterId"] => return Err(error),
+                Some(_) | None => progress.show(&format!("{own} leaves")),
+            },
             Err(CliError::Refused { status: 503, .. }) => {
                 progress.show(&format!("{own} sets its data aside and starts alone"));
             }

@@ -1,0 +1,311 @@
+//! Carries out the operator's command `cluster join` on a running node.
+//!
+//! `cluster join` involves two nodes, and one of them must move to the other node's cluster.
+//! [`cluster::join`] decides which node switches clusters, and both nodes must reach the same
+//! decision. If each node decided differently, both might switch clusters and discard their data,
+//! or each might wait for the other. This module counts the members and devices in both clusters,
+//! and passes the counts to [`cluster::join`]. This module then makes the chosen node switch
+//! clusters. Moving to another cluster requires a restart, and the API call does not always wait
+//! for the restart. The response might therefore report the state `underway`. The operator can
+//! check the member list to see whether the join has finished.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+
+use clock::Duration;
+use cluster::identity::{NodeName, PeerAddress};
+use cluster::join::{IGNORED, JOINED, JoinRefusal, Side, Verdict, decide_join};
+use node::api::ApiError;
+
+use super::{Handled, Registrar, Target, failed_to, starting};
+use crate::desk::Office;
+use crate::message::local::{Local, said};
+use crate::message::peer::{Answer, Ask, Denial, Hello};
+use crate::peer::link::AskError;
+use crate::peer::{Dialled, SAME_NODE};
+use crate::runtime::AsyncRuntime;
+use crate::world::World;
+
+/// How long this node waits for a single response from another node.
+const ASK_MAX: Duration = Duration::from_secs(4);
+/// How long an API call waits for a node that is busy with another `cluster join`.
+const SETTLE_MAX: Duration = Duration::from_secs(12);
+/// Delay before retrying a node that is busy with another `cluster join`.
+const SETTLE_LOOK: Duration = Duration::from_millis(200);
+
+/// The result of one attempt to execute the `cluster join` command.
+enum Tried<W: World> {
+    /// The attempt has ended, with this response for the API caller.
+    Answer(Box<Handled<W>>),
+    /// The named node already belongs to this node's cluster.
+    Member(NodeName),
+    /// The named node did not respond to an invitation, but it might have accepted. A node that
+    /// accepts restarts at once, which can close the connection before the response has been sent.
+    Unanswered(NodeName),
+    /// This node or the target is busy with another `cluster join`, so this node retries later.
+    Later(JoinRefusal),
+    /// No node responds at the given address. The target might only be restarting to complete an
+    /// earlier `cluster join`, so it might soon be reachable again.
+    Down(ApiError),
+}
+
+impl<W: World> Registrar<W> {
+    /// Forms one cluster with the node that the operator has named in `text`. Retries for up to
+    /// [`SETTLE_MAX`] while either node is busy with another join.
+    pub(super) async fn join(
+        &self,
+        office: &Arc<Office<W>>,
+        text: &str,
+        discard_local: bool,
+        attach: bool,
+    ) -> Result<Handled<W>, ApiError> {
+        let own = self.own_name()?;
+        let mut target = Target::parse(text, own.host()).map_err(|why| {
+            ApiError::invalid("node", format!("{why} (name@host, name@host:port or host:port)"))
+        })?;
+        // If the operator gave no port, try the default port first and then this node's own port.
+        let moved = target.address.at(office.address.port());
+        let is_moved = !target.has_port && ![&target.address, &office.address].contains(&&moved);
+        if is_moved && !self.is_there(&target, &target.address).await {
+            let is_there = self.is_there(&target, &moved).await;
+            target.address = if is_there { moved } else { target.address };
+        }
+        let elsewhere = target.has_port && target.address != office.address;
+        if target.address == office.address || (target.name.as_ref() == Some(&own) && !elsewhere) {
+            return Ok(ignored(&own));
+        }
+        let known = self.peers().contacts().into_iter().map(|one| one.name);
+        if let Some(name) = &target.name
+            && known.into_iter().any(|one| one == name.as_str())
+        {
+            return Err(refused(&JoinRefusal::AlreadyInCluster(name.clone())));
+        }
+        let until = self.peers().now() + SETTLE_MAX;
+        let (mut was_busy, mut was_invited) = (false, false);
+        loop {
+            let error = match self.try_join(office, &target, discard_local, attach).await? {
+                Tried::Answer(handled) => return Ok(*handled),
+                Tried::Member(name) if was_invited => return Ok(underway(&name)),
+                Tried::Member(name) => return Err(refused(&JoinRefusal::AlreadyInCluster(name))),
+                Tried::Unanswered(name) => {
+                    was_invited = true;
+                    refused(&JoinRefusal::Busy(name))
+                }
+                Tried::Later(refusal) => refused(&refusal),
+                Tried::Down(error) if was_busy || self.is_amid_join(office) => error,
+                Tried::Down(error) => return Err(error),
+            };
+            if self.peers().now() >= until {
+                return Err(error);
+            }
+            was_busy = true;
+            W::Runtime::sleep(SETTLE_LOOK).await;
+        }
+    }
+
+    /// Returns whether this node is restarting to join another cluster, or another node is
+    /// restarting to join this cluster. A restarting node can drop a connection during the
+    /// handshake, which looks the same as a wrong cluster cookie.
+    fn is_amid_join(&self, office: &Office<W>) -> bool {
+        let announced = *office.announced.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_recent = |at| self.peers().now().since(at) < SETTLE_MAX;
+        self.peers().hello().joining || announced.is_some_and(is_recent)
+    }
+
+    async fn try_join(
+        &self,
+        office: &Arc<Office<W>>,
+        target: &Target,
+        discard_local: bool,
+        attach: bool,
+    ) -> Result<Tried<W>, ApiError> {
+        let own = self.own_name()?;
+        let asked = target.name.clone();
+        let (dialled, them) = match self.dial(&target.address).await {
+            Ok(reached) => reached,
+            Err(why) if why.contains(SAME_NODE) => {
+                return Ok(Tried::Answer(Box::new(ignored(&own))));
+            }
+            Err(why) if why.contains("secret mismatch") || asked.is_none() => {
+                return Ok(Tried::Down(failed(&why)));
+            }
+            Err(why) => {
+                let down = JoinRefusal::NodeDown(asked.unwrap_or(own));
+                return Ok(Tried::Down(ApiError::Conflict(format!("{down} ({why})"))));
+            }
+        };
+        let Theirs { name, side, hello } = them;
+        if asked.as_ref().is_some_and(|asked| *asked != name) {
+            let down = JoinRefusal::NodeDown(asked.unwrap_or(own));
+            let why = format!("{down} ({} is '{name}')", target.address);
+            return Err(ApiError::Conflict(why));
+        }
+        if name == own {
+            return Err(refused(&JoinRefusal::SameName(name)));
+        }
+        let Some(side) = side else {
+            // The other node is in the middle of joining this cluster or a different one.
+            if hello.joining {
+                return Ok(Tried::Later(JoinRefusal::Busy(name)));
+            }
+            return Err(refused(&JoinRefusal::Starting(name)));
+        };
+        let us = self.side(office, own, discard_local).await?;
+        let mut verdict = decide_join(&name, &us, Some(&side));
+        if verdict == Verdict::WeJoinThem && attach {
+            verdict = attached(&us, &side)?;
+        }
+        match verdict {
+            Verdict::Ignore => Ok(Tried::Answer(Box::new(ignored(&us.name)))),
+            Verdict::Refuse(JoinRefusal::AlreadyInCluster(name)) => Ok(Tried::Member(name)),
+            Verdict::Refuse(busy @ JoinRefusal::Busy(_)) => Ok(Tried::Later(busy)),
+            Verdict::Refuse(refusal) => Err(refused(&refusal)),
+            Verdict::TheyJoinUs => self.invite(office, &dialled, &name, &hello).await,
+            Verdict::WeJoinThem => {
+                let place = target.address.to_string();
+                self.move_to(office, &dialled, (&us, &name), place).await
+            }
+        }
+    }
+
+    /// Describes this node and its cluster, as input for the decision in [`cluster::join`].
+    async fn side(
+        &self,
+        office: &Arc<Office<W>>,
+        name: NodeName,
+        discard_local: bool,
+    ) -> Result<Side, ApiError> {
+        let counted = office.look(|state| (state.live_members().count(), state.device_count()));
+        let (members, devices) = counted.await.ok_or_else(starting)?;
+        Ok(Side {
+            key: self.peers().key(),
+            name,
+            cluster_id: office.identity.cluster.0,
+            members: u32::try_from(members).unwrap_or(u32::MAX),
+            devices: u64::try_from(devices).unwrap_or(u64::MAX),
+            is_joining: self.peers().hello().joining,
+            discard_local,
+        })
+    }
+
+    /// Returns whether the node `target` responds at `address`. If the operator did not specify a
+    /// node name, any node at the address is accepted.
+    async fn is_there(&self, target: &Target, address: &PeerAddress) -> bool {
+        let there = self.dial(address).await;
+        there.is_ok_and(|(_, them)| target.name.as_ref().is_none_or(|name| *name == them.name))
+    }
+
+    /// Connects to the node at `address`, and reads that node's description of itself.
+    async fn dial(&self, address: &PeerAddress) -> Result<(Dialled<W>, Theirs), String> {
+        let dialled = self.peers().dial(&address.to_string(), None).await?;
+        let (key, hello) = (dialled.key, Arc::clone(&dialled.hello));
+        let name: NodeName = hello
+            .name
+            .parse()
+            .map_err(|error| format!("{address} calls itself {}: {error}", hello.name))?;
+        let side = hello.cluster.map(|cluster| Side {
+            key,
+            name: name.clone(),
+            cluster_id: cluster.0,
+            members: hello.members,
+            devices: hello.devices,
+            is_joining: hello.joining,
+            discard_local: false,
+        });
+        Ok((dialled, Theirs { name, side, hello }))
+    }
+
+    /// Invites the other node to join this cluster.
+    async fn invite(
+        &self,
+        office: &Arc<Office<W>>,
+        other: &Dialled<W>,
+        name: &NodeName,
+        hello: &Hello,
+    ) -> Result<Tried<W>, ApiError> {
+        office.may_admit(self.peers(), other.key, hello).await.map_err(|why| failed(&why))?;
+        let busy = || Ok(Tried::Later(JoinRefusal::Busy(name.clone())));
+        if office.inviting.swap(true, Ordering::SeqCst) {
+            return busy();
+        }
+        let address = office.address.to_string();
+        let answer = other.link.ask(&Ask::Invite { address }, ASK_MAX).await;
+        office.inviting.store(false, Ordering::SeqCst);
+        match answer {
+            Ok(Answer::Yes) => Ok(Tried::Answer(Box::new(underway(name)))),
+            Ok(Answer::No(Denial::NotReady)) | Err(AskError::Unreachable(_)) => busy(),
+            Err(AskError::Unknown) => Ok(Tried::Unanswered(name.clone())),
+            Ok(Answer::No(Denial::Because(why))) => Err(failed(&why)),
+            Ok(_) => Err(failed("the other node does not answer as it should")),
+        }
+    }
+
+    /// Makes this node archive its current data and restart as a member of the other cluster.
+    async fn move_to(
+        &self,
+        office: &Arc<Office<W>>,
+        other: &Dialled<W>,
+        (us, them): (&Side, &NodeName),
+        place: String,
+    ) -> Result<Tried<W>, ApiError> {
+        match other.link.ask(&Ask::MayJoin, ASK_MAX).await {
+            Ok(Answer::Yes) => {}
+            Ok(Answer::No(Denial::Because(why))) => return Err(failed(&why)),
+            Ok(Answer::No(Denial::NoQuorum)) => return Err(failed("it has no quorum")),
+            Err(_) => return Ok(Tried::Later(JoinRefusal::Busy(them.clone()))),
+            Ok(_) => return Err(failed("the other node does not answer as it should")),
+        }
+        // A peer that accepts an invitation from this node will soon send a request to join this
+        // node's cluster. This node must not switch clusters while it is inviting a peer to join.
+        if office.inviting.load(Ordering::SeqCst) || !self.peers().begin_joining() {
+            return Ok(Tried::Later(JoinRefusal::Busy(us.name.clone())));
+        }
+        let (cluster, discard_local) = (other.hello.cluster, us.discard_local);
+        let restart = Some(Local::Join { target: place, cluster, discard_local });
+        Ok(Tried::Answer(Box::new(Handled { restart, ..underway(&us.name) })))
+    }
+}
+
+/// The details that the remote node reports about itself during `cluster join`.
+struct Theirs {
+    name: NodeName,
+    /// A summary of the remote node's cluster. [`cluster::join`] uses the summary to decide which
+    /// of the two nodes switches clusters. `None` if the remote node is not in a cluster.
+    side: Option<Side>,
+    hello: Arc<Hello>,
+}
+
+/// Decides which node switches clusters when a `cluster join` request sets the `attach` flag. The
+/// `attach` flag forces the remote node to join this node's cluster, never the other way round.
+/// Returns an error if the remote node's cluster has other members or any registered devices.
+fn attached(us: &Side, them: &Side) -> Result<Verdict, ApiError> {
+    if them.members > 1 {
+        let why = format!(
+            "'{}' is in a cluster of {} members; run `tern cluster leave` on it first",
+            them.name, them.members
+        );
+        return Err(failed(&why));
+    }
+    if them.devices > 0 {
+        let (joiner, host) = (them.name.clone(), us.name.clone());
+        let devices = them.devices;
+        return Err(refused(&JoinRefusal::JoinerHasDevices { joiner, devices, host }));
+    }
+    Ok(Verdict::TheyJoinUs)
+}
+
+fn refused(refusal: &JoinRefusal) -> ApiError {
+    ApiError::Conflict(refusal.to_string())
+}
+
+fn failed(why: &str) -> ApiError {
+    failed_to("join the cluster", why)
+}
+
+fn ignored<W: World>(own: &NodeName) -> Handled<W> {
+    said("ignored", IGNORED, own.as_str()).into()
+}
+
+fn underway<W: World>(joiner: &NodeName) -> Handled<W> {
+    said("underway", JOINED, joiner.as_str()).into()
+}
