@@ -216,11 +216,13 @@ impl Tern {
     }
 
     /// Runs a `tern` command that must succeed, and returns its standard output.
+    #[track_caller]
     pub fn ok(&self, arguments: &[&str]) -> String {
         let output = self.run(arguments);
         let (out, err) =
             (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        assert!(output.status.success(), "tern {arguments:?}\n{out}\n{err}\n{}", self.log());
+        // The cause comes after the long log, because a shortened report keeps only the last lines.
+        assert!(output.status.success(), "{}\ntern {arguments:?}\n{out}\n{err}", self.log());
         out.into_owned()
     }
 
@@ -326,6 +328,7 @@ fn free_offset() -> u16 {
 
 /// Polls `condition` until it returns `Some`, and returns the value. Panics with the message in
 /// `what` if the timeout `within` expires first.
+#[track_caller]
 pub fn eventually<T>(what: &str, within: Duration, mut condition: impl FnMut() -> Option<T>) -> T {
     let since = Instant::now();
     loop {
