@@ -38,7 +38,9 @@ const DECIDE_MAX: Duration = Duration::from_secs(6);
 const LAGS_MAX: Duration = Duration::from_millis(500);
 /// While this node is preparing to move to another cluster, it refuses to admit new members and
 /// returns this error.
-const JOINING: &str = "this node is about to join another cluster itself";
+pub(crate) const JOINING: &str = "this node is about to join another cluster itself";
+/// Part of the error returned when this node cannot connect to a node that wants to join.
+pub(crate) const NOT_REACHED: &str = "is not reached at";
 /// The error returned when another node asks to join a cluster that this node has left.
 const ELSEWHERE: &str = "it is no member of that cluster any more";
 /// The error for an automatic join request to a node that now runs standalone after leaving its
@@ -414,7 +416,7 @@ impl<W: World> Office<W> {
         // The members must be able to reach the new node at its announced address.
         if let Err(why) = peers.dial(&hello.address, Some(key)).await {
             let (name, address) = (&hello.name, &hello.address);
-            return Err(format!("{name} is not reached at {address} (cluster.address?): {why}"));
+            return Err(format!("{name} {NOT_REACHED} {address} (cluster.address?): {why}"));
         }
         let (name, level, alive) = (hello.name.clone(), hello.feature_level, peers.lively());
         let own = self.identity.raft_id;

@@ -18,7 +18,7 @@ use cluster::join::{IGNORED, JOINED, JoinRefusal, Side, Verdict, decide_join};
 use node::api::ApiError;
 
 use super::{Handled, Registrar, Target, failed_to, starting};
-use crate::desk::Office;
+use crate::desk::{JOINING, NOT_REACHED, Office};
 use crate::message::local::{Local, said};
 use crate::message::peer::{Answer, Ask, Denial, Hello};
 use crate::peer::link::AskError;
@@ -223,7 +223,9 @@ impl<W: World> Registrar<W> {
         name: &NodeName,
         hello: &Hello,
     ) -> Result<Tried<W>, ApiError> {
-        office.may_admit(self.peers(), other.key, hello).await.map_err(|why| failed(&why))?;
+        if let Err(why) = office.may_admit(self.peers(), other.key, hello).await {
+            return not_admitted(&self.own_name()?, &why);
+        }
         let busy = || Ok(Tried::Later(JoinRefusal::Busy(name.clone())));
         if office.inviting.swap(true, Ordering::SeqCst) {
             return busy();
@@ -250,7 +252,7 @@ impl<W: World> Registrar<W> {
     ) -> Result<Tried<W>, ApiError> {
         match other.link.ask(&Ask::MayJoin, ASK_MAX).await {
             Ok(Answer::Yes) => {}
-            Ok(Answer::No(Denial::Because(why))) => return Err(failed(&why)),
+            Ok(Answer::No(Denial::Because(why))) => return not_admitted(them, &why),
             Ok(Answer::No(Denial::NoQuorum)) => return Err(failed("it has no quorum")),
             Err(_) => return Ok(Tried::Later(JoinRefusal::Busy(them.clone()))),
             Ok(_) => return Err(failed("the other node does not answer as it should")),
@@ -292,6 +294,18 @@ fn attached(us: &Side, them: &Side) -> Result<Verdict, ApiError> {
         return Err(refused(&JoinRefusal::JoinerHasDevices { joiner, devices, host }));
     }
     Ok(Verdict::TheyJoinUs)
+}
+
+/// Decides whether to retry after the node `host` has declined to admit the other node. If each
+/// node is told to join the other, one command can restart a node while the second is checking it.
+fn not_admitted<W: World>(host: &NodeName, why: &str) -> Result<Tried<W>, ApiError> {
+    if why == JOINING {
+        Ok(Tried::Later(JoinRefusal::Busy(host.clone())))
+    } else if why.contains(NOT_REACHED) {
+        Ok(Tried::Down(failed(why)))
+    } else {
+        Err(failed(why))
+    }
 }
 
 fn refused(refusal: &JoinRefusal) -> ApiError {
