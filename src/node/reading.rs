@@ -100,35 +100,43 @@ pub fn yes_or_no(text: &str) -> Option<bool> {
     }
 }
 
-/// Reads a duration like `200ms`, `5s`, `10m`, `2h` or `7d`. A number without a time unit is
-/// rejected. There is no sensible default unit, because Tern's duration settings range from
-/// milliseconds to days.
+/// The units of a duration with their lengths in milliseconds, from the largest to the smallest.
+const UNITS: [(&str, u64); 5] =
+    [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
+
+/// Reads a duration like `200ms`, `5s`, `10m`, `2h`, `7d` or `1h30m`. Several parts must go from
+/// the largest unit to the smallest. A number without a time unit is rejected. There is no sensible
+/// default unit, because Tern's duration settings range from milliseconds to days.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let why = || format!("`{text}` is not a duration like 200ms, 5s, 10m, 2h or 7d");
-    let split = text.find(|character: char| !character.is_ascii_digit()).ok_or_else(why)?;
-    let (digits, unit) = text.split_at(split);
-    let count: u64 = digits.parse().map_err(|_| why())?;
-    let millis = match unit.trim().to_ascii_lowercase().as_str() {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(why()),
-    };
-    count.checked_mul(millis).map(Duration::from_millis).ok_or_else(why)
+    let why = || format!("`{text}` is not a duration like 200ms, 5s, 10m, 2h, 7d or 1h30m");
+    millis_of(text.trim()).map(Duration::from_millis).ok_or_else(why)
+}
+
+fn millis_of(mut text: &str) -> Option<u64> {
+    // Each search consumes the larger units, so a repeated or misplaced unit is not found.
+    let mut units = UNITS.iter();
+    let mut total = 0_u64;
+    loop {
+        let (digits, rest) = text.split_at(text.find(|one: char| !one.is_ascii_digit())?);
+        let end = rest.find(|one: char| one.is_ascii_digit()).unwrap_or(rest.len());
+        let (unit, rest) = rest.split_at(end);
+        let (_, millis) = units.find(|(name, _)| name.eq_ignore_ascii_case(unit.trim()))?;
+        total = total.checked_add(digits.parse::<u64>().ok()?.checked_mul(*millis)?)?;
+        if rest.is_empty() {
+            return Some(total);
+        }
+        text = rest;
+    }
 }
 
 /// Formats a duration in the largest unit that gives a whole number, like `5m`.
 pub fn duration_text(duration: Duration) -> String {
     let millis = duration.as_millis();
-    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
-    let fits = units.iter().find(|(_, unit)| millis > 0 && millis.is_multiple_of(*unit));
-    match fits {
-        _ if millis == 0 => "0".to_owned(),
-        Some((name, unit)) => format!("{}{name}", millis / unit),
-        None => format!("{millis}ms"),
-    }
+    let fits = UNITS.iter().find(|(_, unit)| millis > 0 && millis.is_multiple_of((*unit).into()));
+    fits.map_or_else(
+        || "0".to_owned(),
+        |(name, unit)| format!("{}{name}", millis / u128::from(*unit)),
+    )
 }
 
 #[cfg(test)]
@@ -156,6 +164,28 @@ mod tests {
         assert_eq!(text(b"\xFF\xFE{"), Err(TextError::Utf16));
         assert_eq!(text(b"\xFF\xFE\0\xD8"), Err(TextError::Utf16));
         assert_eq!(text(b"\xFF\xFE\0\0{\0\0\0"), Err(TextError::Utf32));
+    }
+
+    #[test]
+    fn a_duration_has_one_part_or_several_from_large_to_small() {
+        for (text, millis, shortest) in [
+            ("0s", 0, "0"),
+            ("200ms", 200, "200ms"),
+            (" 5 S ", 5_000, "5s"),
+            ("1h30m", 5_400_000, "90m"),
+            ("1h 30m", 5_400_000, "90m"),
+            ("24h0m0s", 86_400_000, "1d"),
+            ("1m1s1ms", 61_001, "61001ms"),
+        ] {
+            assert_eq!(duration(text), Ok(Duration::from_millis(millis)), "{text}");
+            assert_eq!(duration_text(Duration::from_millis(millis)), shortest);
+        }
+        let too_long = format!("1s{}ms", u64::MAX);
+        for wrong in
+            ["", "5", "s", "1h30", "30m1h", "1m1m", "1.5h", "-1s", "1h-5m", "1é", &too_long]
+        {
+            assert!(duration(wrong).is_err(), "{wrong}");
+        }
     }
 
     #[test]
