@@ -47,7 +47,8 @@ done
 step pinned cargo sim pinned scenarios/*.toml
 step sabotage cargo sim sabotage
 step bench cargo sim bench
-step kills env TERN_KILLS="$kills" cargo test --locked -p tests kill_nine -- --nocapture
+step kills env TERN_KILLS="$kills" TERN_SEED="$(date +%s%N)" \
+  cargo test --locked -p tests kill_nine -- --nocapture
 # Release nodes on real sockets. Other work on this machine would change their figures.
 cluster() { # name test variables...
   local name=$1 test=$2; shift 2

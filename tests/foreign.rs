@@ -26,6 +26,8 @@ const OPEN_MS: u32 = 150;
 
 /// Maximum number of OTAA join attempts before the test fails.
 const ATTEMPTS: usize = 3;
+/// The seed from which the device draws its DevNonces and channels. It must not be 0.
+const SEED: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The result of one uplink of the device.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,9 +156,7 @@ impl<'a> ForeignDevice<'a> {
             }
             _ => Configuration::new(lorawan_device::Region::EU868),
         };
-        let clock = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-        let seed = u64::from(clock.expect("after 1970").subsec_nanos()) << 32 | 1;
-        let mut stack = Stack::new(configuration, AirRadio::default(), Dice(seed));
+        let mut stack = Stack::new(configuration, AirRadio::default(), Dice(SEED));
         // Do not set a data rate for US915 here. In US915, the lora-rs stack sends join-requests at
         // SF10 regardless of the configured data rate, but computes RX1 from the configured data
         // rate.

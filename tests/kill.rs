@@ -5,7 +5,7 @@
 //! events, acknowledged uplinks, downlink frame counters, and nonces.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use lorawan::Frame;
 use mqtt::{ClientConfig, Version};
@@ -27,6 +27,8 @@ const TRAFFIC: TrafficConfig = TrafficConfig {
 const LIVES_MS: std::ops::Range<u64> = 300..2_200;
 /// Number of join-requests that the test replays after each restart.
 const REPLAYS: usize = 3;
+/// The seed for the times of the kills, unless `TERN_SEED` names another. It must not be 0.
+const SEED: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The topic of an event, and the event as JSON text with sorted keys.
 type Told = (String, String);
@@ -183,9 +185,7 @@ fn draw(seed: &mut u64) -> u64 {
 #[test]
 fn kill_nine_under_load_takes_nothing_back() {
     let kills = std::env::var("TERN_KILLS").map_or(5, |text| text.parse().expect("a number"));
-    let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let drawn = u64::from(clock.subsec_nanos()) << 20 | 1;
-    let seed = std::env::var("TERN_SEED").map_or(drawn, |text| text.parse().unwrap());
+    let seed = std::env::var("TERN_SEED").map_or(SEED, |text| text.parse().expect("a number"));
     println!("TERN_SEED={seed} TERN_KILLS={kills}");
     let mut dice = seed;
     let binary = env!("CARGO_BIN_EXE_tern-under-test").as_ref();

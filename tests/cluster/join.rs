@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::relay::{Relay, Trick, Way};
 use tests::{Tern, eventually};
 
@@ -59,12 +59,20 @@ fn join_self_down_and_twice() {
     assert!(said.contains(expected), "{said}");
     members_are(&n1, &[1]);
     n2.ok(&["cluster", "join", &place(1, &n1)]);
-    let before = n2.json(&["cluster", "status"]);
+    // Leave out the measured fields, such as the clock offset, which change by themselves.
+    let identities = || {
+        let members = n2.json(&["cluster", "list"]);
+        let identity = |one: &Value| ["name", "nodeId", "boot"].map(|field| one[field].clone());
+        members.as_array().unwrap().iter().map(identity).collect::<Vec<_>>()
+    };
+    members_are(&n2, &[1, 2]);
+    let before = identities();
     for (node, other) in [(&n2, place(1, &n1)), (&n1, place(2, &n2)), (&n1, name(2))] {
         let said = refused(node, &["cluster", "join", &other]);
         assert!(said.contains("{already_in_cluster,'"), "{said}");
     }
-    assert_eq!(n2.json(&["cluster", "status"])["members"], before["members"]);
+    members_are(&n2, &[1, 2]);
+    assert_eq!(identities(), before);
 }
 
 /// At the same moment, each of two nodes is told to join the other node. The nodes must form one
