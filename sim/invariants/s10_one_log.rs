@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_does_not_go_on_where_he_stands_is_caught() {
+    fn a_node_that_does_not_continue_from_its_position_is_caught() {
         violated([applied("n1", 1, 1, 11)], "applies 1 after");
         violated([applied("n2", 2, 1, 12)], "its log ends at 1");
         violated([raft("n1", RaftStep::Purged(1))], "its snapshot ends at 0");

@@ -179,8 +179,8 @@ impl State {
 
     /// The tenants that a user belongs to.
     pub fn tenants_of(&self, user: Id) -> impl Iterator<Item = (Id, &TenantUser)> {
-        let his = self.tenant_users.iter().filter(move |((_, of), _)| *of == user);
-        his.map(|((tenant, _), rights)| (*tenant, rights))
+        let owned = self.tenant_users.iter().filter(move |((_, of), _)| *of == user);
+        owned.map(|((tenant, _), rights)| (*tenant, rights))
     }
 
     /// Finds a user by identifier.

@@ -128,11 +128,11 @@ fn devices(model: &Model, state: &State) {
 fn owners(model: &Model, state: &State) {
     for tenant in (0..2).map(tenant) {
         let seen: BTreeSet<Id> = state.applications_of(tenant).map(|one| one.id).collect();
-        let his = model.applications.values().filter(|one| one.tenant_id == tenant);
-        assert_eq!(seen, his.map(|one| one.id).collect());
+        let owned = model.applications.values().filter(|one| one.tenant_id == tenant);
+        assert_eq!(seen, owned.map(|one| one.id).collect());
         let seen: BTreeSet<_> = state.gateways_of(tenant).map(|one| one.gateway_id).collect();
-        let his = model.gateways.values().filter(|one| one.tenant_id == tenant);
-        assert_eq!(seen, his.map(|one| one.gateway_id).collect());
+        let owned = model.gateways.values().filter(|one| one.tenant_id == tenant);
+        assert_eq!(seen, owned.map(|one| one.gateway_id).collect());
     }
     for application in (0..3).map(application) {
         let seen: Vec<_> = state.devices_of(application).map(|one| one.dev_eui).collect();

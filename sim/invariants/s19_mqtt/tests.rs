@@ -336,7 +336,7 @@ fn phantoms_and_altered_messages_are_caught() {
 }
 
 #[test]
-fn nobody_gets_what_his_account_must_not_see_or_what_he_did_not_ask_for() {
+fn a_client_gets_only_what_it_may_see_and_has_subscribed_to() {
     let theirs = message("application/8/board/a", "m1", 0);
     let crossed = vec![said(theirs.clone()), got("app1", theirs)];
     let text = violated([onlooker("app1", "#"), crossed].concat());

@@ -217,8 +217,8 @@ impl State {
     /// Ends every session that belongs to an MQTT account.
     pub(super) fn end_sessions_of(&mut self, account: &str, applied: &mut Applied) {
         let all = self.index.sessions_of_account.range((account.to_owned(), String::new())..);
-        let his = all.take_while(|(of, _)| of == account).map(|(_, client_id)| client_id.clone());
-        for client_id in his.collect::<Vec<_>>() {
+        let owned = all.take_while(|(of, _)| of == account).map(|(_, client_id)| client_id.clone());
+        for client_id in owned.collect::<Vec<_>>() {
             self.end_session(&client_id, applied);
         }
     }

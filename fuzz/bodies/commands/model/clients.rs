@@ -196,8 +196,8 @@ impl Model {
             MqttScope::Nothing => false,
             MqttScope::Application(id) => below(id),
             MqttScope::Tenant(tenant) => {
-                let mut his = self.applications.values().filter(|one| one.tenant_id == tenant);
-                his.any(|one| below(one.id))
+                let mut owned = self.applications.values().filter(|one| one.tenant_id == tenant);
+                owned.any(|one| below(one.id))
             }
         }
     }

@@ -21,8 +21,8 @@ impl Model {
     /// Deletes a tenant and everything that it owns.
     pub(super) fn delete_tenant(&mut self, id: Id) -> Decision {
         need(self.tenants.remove(&id).is_some(), not_found())?;
-        let his = self.applications.values().filter(|one| one.tenant_id == id);
-        for application in his.map(|one| one.id).collect::<Vec<_>>() {
+        let owned = self.applications.values().filter(|one| one.tenant_id == id);
+        for application in owned.map(|one| one.id).collect::<Vec<_>>() {
             self.remove_application(application);
         }
         self.profiles.retain(|_, profile| profile.tenant_id != Some(id));

@@ -75,8 +75,8 @@ impl Model {
         let owner = self.tenants.get(&value.tenant_id).ok_or_else(not_found)?;
         if old.is_none() {
             let all = self.gateways.values();
-            let his = all.filter(|gateway| gateway.tenant_id == owner.id).count();
-            need(owner.can_have_gateways && fits(his, owner.max_gateway_count), limit_reached())?;
+            let owned = all.filter(|gateway| gateway.tenant_id == owner.id).count();
+            need(owner.can_have_gateways && fits(owned, owner.max_gateway_count), limit_reached())?;
         }
         need(old.is_none_or(|old| old.tenant_id == value.tenant_id), invalid())?;
         let created_at = old.map_or(self.now, |old| old.created_at);
@@ -122,9 +122,9 @@ impl Model {
             }
             None => {
                 let all = self.devices.values();
-                let his = all.filter(|device| self.owner_of(device) == Ok(owner)).count();
+                let owned = all.filter(|device| self.owner_of(device) == Ok(owner)).count();
                 let limit = self.tenants.get(&owner).map_or(0, |tenant| tenant.max_device_count);
-                need(fits(his, limit), limit_reached())?;
+                need(fits(owned, limit), limit_reached())?;
                 self.earlier.remove(&value.dev_eui);
                 let mut device = blank(value);
                 (device.created_at, device.updated_at) = (self.now, self.now);
