@@ -2,6 +2,7 @@
 //! for events.
 #![allow(clippy::wildcard_enum_match_arm, reason = "one event is waited for, the rest passes")]
 
+use std::cell::Cell;
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
@@ -15,6 +16,11 @@ use server::field::{Field, FieldConfig, FieldDevice, FieldEvent};
 /// Longest time from an uplink to the end of both receive windows, with a margin for a busy
 /// machine.
 const EXCHANGE: Duration = Duration::from_secs(12);
+
+thread_local! {
+    /// Number of devices that [`otaa`] has configured on this thread.
+    static CREATED: Cell<u64> = const { Cell::new(0) };
+}
 
 /// A simulated gateway and the devices around it. Events from the simulated gateway and devices are
 /// queued until the test reads them.
@@ -32,9 +38,9 @@ pub fn otaa(region: &'static Region, dev_eui: &str, app_key: &str) -> DeviceConf
     let app_key: Key = app_key.parse().expect("a key");
     let join_eui = JoinEui::from_be_bytes([0; 8]);
     let mut seed = [7; 32];
-    // The seed depends on the current time, so that each test uses different nonces.
-    let clock = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    seed[..16].copy_from_slice(&clock.expect("after 1970").as_nanos().to_be_bytes());
+    // Each device of a test gets another seed, so that a device which is created again uses new
+    // nonces. The seeds are the same in every run, because each test has its own thread.
+    seed[..8].copy_from_slice(&CREATED.replace(CREATED.get() + 1).to_be_bytes());
     let mut config = DeviceConfig::otaa(region, dev_eui, join_eui, app_key, seed);
     config.data_rate = if region.is_fixed_plan() { 3 } else { 5 };
     config.channels = region.is_fixed_plan().then(|| (8..16).chain([65]).collect());
