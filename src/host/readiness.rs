@@ -23,10 +23,9 @@ use crate::room::Disks;
 use crate::world::{Kept, World};
 
 /// The "not ready" message of a node that has left its cluster or has been removed.
-pub(crate) const LEFT: &str = "this node has left its cluster, or was removed from it, and serves \
-     nobody: it knows no gateway and no device; let it join a cluster with `tern cluster join \
-     NAME@HOST` or `tern discovery enable`, or make it a cluster of its own with `tern cluster \
-     standalone`";
+pub(crate) const LEFT: &str = "this node has left its cluster, or was removed from it, and has no \
+     gateways or devices. Let it join a cluster with `tern cluster join NAME@HOST` or `tern \
+     discovery enable`, or make it a cluster of its own with `tern cluster standalone`";
 /// The response to a successful `tern cluster standalone` command.
 pub(crate) const STANDALONE: &str = "This node is a cluster of its own now and ready.";
 /// The response to `tern cluster standalone` on a node that is still in its cluster. The command

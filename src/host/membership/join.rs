@@ -44,8 +44,8 @@ enum Tried<W: World> {
     Unanswered(NodeName),
     /// This node or the target is busy with another `cluster join`, so this node retries later.
     Later(JoinRefusal),
-    /// No node responds at the given address. The target might only be restarting to complete an
-    /// earlier `cluster join`, so it might soon be reachable again.
+    /// One of the two nodes cannot connect to the other. The unreachable node might only be
+    /// restarting to complete an earlier `cluster join`, so it might soon be reachable again.
     Down(ApiError),
 }
 

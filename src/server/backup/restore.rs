@@ -211,8 +211,8 @@ fn age(about: &About, now: Duration, choice: Choice) -> Result<Duration, BackupE
     let taken_at = Duration::from_micros(u64::try_from(about.taken_at).unwrap_or(0));
     if taken_at > now + CLOCKS_APART && !choice.end_sessions {
         let text = "this backup was made in the future, by the clock of this machine. If this \
-                    clock is wrong, set it. If the clock of the old node was wrong, nobody knows \
-                    the age of the backup: add --end-sessions, so that devices join again";
+                    clock is wrong, set it. If the clock of the old node was wrong, the age of \
+                    the backup is unknown: add --end-sessions, so that devices join again";
         return Err(BackupError::Refused(text.to_owned()));
     }
     let age = now.saturating_sub(taken_at);
