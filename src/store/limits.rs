@@ -10,7 +10,7 @@ use clock::Duration;
 /// how nodes apply them. A node shuts down if it reads a log entry that needs a feature level it
 /// does not support. A new rule or limit takes effect only after the cluster's feature level has
 /// been raised (see `State::feature_level`).
-pub const FEATURE_LEVEL: u32 = 9;
+pub const FEATURE_LEVEL: u32 = 10;
 /// The feature level of a cluster that was founded by Tern 0.1.0. Tern 0.1.0 does not write a
 /// feature level into the cluster's first log entry.
 pub const RELEASED_LEVEL: u32 = 2;
