@@ -32,3 +32,4 @@ mod story;
 mod tidy;
 mod tls;
 mod unit_file;
+mod virtual_address;

@@ -288,7 +288,8 @@ pub fn push(gateway: GatewayEui, token: u16, tmst: u32, phy_payload: Vec<u8>) ->
     PushData { rxpks: vec![rxpk], ..PushData::default() }.encode(head)
 }
 
-fn join_request(device: u32, dev_nonce: u16) -> Vec<u8> {
+/// Builds a device's join-request with the given DevNonce.
+pub fn join_request(device: u32, dev_nonce: u16) -> Vec<u8> {
     let request = JoinRequest {
         join_eui: JoinEui::from_be_bytes([0; 8]),
         dev_eui: dev_eui(device),

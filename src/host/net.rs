@@ -25,7 +25,8 @@ pub trait Datagrams: Send + Sync + 'static {
         buffer: &mut [u8],
     ) -> impl Future<Output = io::Result<(usize, SocketAddr)>> + Send;
 
-    /// Sends one datagram immediately or returns an error, but never waits.
+    /// Sends one datagram immediately or returns an error, but never waits. The datagram leaves
+    /// from the local address to which `to` has last sent.
     ///
     /// Errors: `WouldBlock` if the socket's buffer is full, in which case the datagram is lost.
     fn try_send(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()>;

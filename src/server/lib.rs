@@ -23,6 +23,7 @@ pub mod run;
 mod seen;
 mod settings;
 mod trust;
+pub mod udp;
 pub mod world;
 
 pub use cli::import::file as device_file;

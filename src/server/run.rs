@@ -224,7 +224,7 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
         folder.cookie(draw)?;
     }
     let world = RealWorld::new(DataFolder::open(&settings.data)?, settings.cluster.family);
-    let world = world.with_doors(&settings.mqtt_options.doors);
+    let world = world.with_doors(&settings.mqtt_options.doors).with_gateways(&settings.gateways);
     let mut disk = FileDisk::open(folder.path(), settings.reserve_bytes)?;
     if service::must_be_set_aside(&world, &disk).map_err(StartError::Form)? {
         service::carry_frames(&world, &disk).map_err(StartError::Form)?;

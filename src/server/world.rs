@@ -7,11 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use clock::{Instant, Now, WallTime};
 use cluster::rotation::{Report, Step};
-use host::net::Datagrams;
 use host::peer::CookieKeys;
 use host::world::{Kept, World};
 use openraft_rt_tokio::TokioRuntime;
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::TcpStream;
 
 use zeroize::Zeroizing;
 
@@ -19,6 +18,7 @@ use crate::cookies::Cookies;
 use crate::data::DataFolder;
 use crate::disk::FileDisk;
 use crate::doors::{Door, TcpConnection, TcpListenerBound};
+use crate::udp::UdpSocketBound;
 
 /// Receive buffer size of each UDP socket for gateways, in bytes. The buffer is large enough to
 /// absorb a burst of datagrams.
@@ -35,6 +35,7 @@ pub struct RealWorld {
     family: Family,
     reason: Reason,
     doors: Arc<[Door]>,
+    gateways: Arc<[SocketAddr]>,
     cookies: Option<Arc<Cookies>>,
 }
 
@@ -101,13 +102,27 @@ impl RealWorld {
     pub fn without_folder_over(family: Family) -> Self {
         let origin = Arc::new(std::time::Instant::now());
         let (reason, doors) = (Reason::default(), Arc::default());
-        Self { origin, folder: None, family, reason, doors, cookies: None }
+        Self {
+            origin,
+            folder: None,
+            family,
+            reason,
+            doors,
+            gateways: Arc::default(),
+            cookies: None,
+        }
     }
 
     /// Sets the additional MQTT listeners (TLS and WebSocket).
     #[must_use]
     pub fn with_doors(self, doors: &[Door]) -> Self {
         Self { doors: doors.into(), ..self }
+    }
+
+    /// Names all addresses for gateways, so that `[::]` can leave IPv4 to another one of them.
+    #[must_use]
+    pub fn with_gateways(self, addresses: &[SocketAddr]) -> Self {
+        Self { gateways: addresses.into(), ..self }
     }
 
     /// Enables the node to take part in rotating the cluster cookie.
@@ -156,14 +171,7 @@ impl World for RealWorld {
     }
 
     async fn bind_datagrams(&self, address: SocketAddr) -> io::Result<UdpSocketBound> {
-        let domain = socket2::Domain::for_address(address);
-        let socket = socket2::Socket::new(domain, socket2::Type::DGRAM, None)?;
-        // The kernel limits the receive buffer size, so this call might fail or set a smaller size
-        // than requested.
-        let _ = socket.set_recv_buffer_size(UDP_BUFFER_BYTES);
-        socket.set_nonblocking(true)?;
-        socket.bind(&address.into())?;
-        UdpSocket::from_std(socket.into()).map(UdpSocketBound)
+        UdpSocketBound::bind(address, &self.gateways)
     }
 
     async fn bind_listener(&self, address: SocketAddr) -> io::Result<TcpListenerBound> {
@@ -221,23 +229,5 @@ impl World for RealWorld {
 
     fn told_to_recover(&self) -> Option<bool> {
         self.reason.waiting().recover
-    }
-}
-
-/// A bound UDP socket.
-#[derive(Debug)]
-pub struct UdpSocketBound(UdpSocket);
-
-impl Datagrams for UdpSocketBound {
-    async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        self.0.recv_from(buffer).await
-    }
-
-    fn try_send(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.0.try_send_to(datagram, to).map(|_| ())
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.0.local_addr()
     }
 }

@@ -20,7 +20,8 @@ use zeroize::Zeroizing;
 
 use crate::disk::FileDisk;
 use crate::doors::{TcpConnection, TcpListenerBound, TcpReader, TcpWriter};
-use crate::world::{RealWorld, UdpSocketBound};
+use crate::udp::UdpSocketBound;
+use crate::world::RealWorld;
 
 /// Controls the simulated network partition: determines which node, if any, is isolated.
 #[derive(Debug)]

@@ -1,0 +1,178 @@
+//! The UDP socket for gateways. It replies from the address that a datagram was sent to.
+//!
+//! Packet forwarders connect their sockets, so they drop datagrams from any other address, and so
+//! does a NAT. Left to itself, the kernel sends from the machine's first address, which is wrong
+//! for a virtual address. The socket therefore remembers the local address that each sender has
+//! used. This also serves a downlink that is sent much later, or on behalf of another node.
+//!
+//! Source: ip(7) `IP_PKTINFO`, RFC 3542 §6, udp(7) `UDP_GRO`.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{self, IoSliceMut};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use host::net::Datagrams;
+use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
+use socket2::{Domain, Socket, Type};
+use tokio::io::Interest;
+use tokio::net::UdpSocket;
+
+use crate::world::UDP_BUFFER_BYTES;
+
+/// A sender is remembered until at least this many others have sent. A gateway has two sockets.
+const SENDERS_MIN: usize = 2 * gateway::semtech::REGISTERED_MAX;
+
+/// A bound UDP socket.
+#[derive(Debug)]
+pub struct UdpSocketBound {
+    socket: UdpSocket,
+    state: UdpSocketState,
+    local_addresses: Mutex<LocalAddresses>,
+    /// The kernel may return several datagrams of one sender in one buffer (receive offload). All
+    /// but the first wait here.
+    coalesced: Mutex<VecDeque<(Vec<u8>, SocketAddr)>>,
+}
+
+impl UdpSocketBound {
+    /// Binds a socket to `address`.
+    ///
+    /// * `all`: every address for gateways. `[::]` also takes IPv4, unless one of these is an IPv4
+    ///   address with the same port.
+    pub(crate) fn bind(address: SocketAddr, all: &[SocketAddr]) -> io::Result<Self> {
+        let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
+        let takes_ipv4 = |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
+        if address.is_ipv6() && address.ip().is_unspecified() && all.iter().any(takes_ipv4) {
+            socket.set_only_v6(true)?;
+        }
+        // The kernel may grant a smaller buffer.
+        let _ = socket.set_recv_buffer_size(UDP_BUFFER_BYTES);
+        // Before the bind, so that the first datagram has its local address, too.
+        let state = UdpSocketState::new((&socket).into())?;
+        socket.bind(&address.into())?;
+        let socket = UdpSocket::from_std(socket.into())?;
+        Ok(Self { socket, state, local_addresses: Mutex::default(), coalesced: Mutex::default() })
+    }
+
+    fn send_from(&self, from: Option<IpAddr>, to: SocketAddr, contents: &[u8]) -> io::Result<()> {
+        // No ECN mark: nothing in the protocol of gateways reacts to congestion.
+        let transmit =
+            Transmit { destination: to, ecn: None, contents, segment_size: None, src_ip: from };
+        self.state.try_send((&self.socket).into(), &transmit)
+    }
+}
+
+impl Datagrams for UdpSocketBound {
+    async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        let waiting = lock(&self.coalesced).pop_front();
+        if let Some((datagram, from)) = waiting {
+            let length = datagram.len().min(buffer.len());
+            buffer[..length].copy_from_slice(&datagram[..length]);
+            return Ok((length, from));
+        }
+        let mut meta = [RecvMeta::default()];
+        let receive =
+            || self.state.recv((&self.socket).into(), &mut [IoSliceMut::new(buffer)], &mut meta);
+        self.socket.async_io(Interest::READABLE, receive).await?;
+        let [RecvMeta { addr: from, len, stride, dst_ip, .. }] = meta;
+        if let Some(local) = dst_ip {
+            lock(&self.local_addresses).insert(from, local);
+        }
+        let mut datagrams = buffer[..len].chunks(stride.max(1));
+        let first = datagrams.next().map_or(0, <[u8]>::len);
+        lock(&self.coalesced).extend(datagrams.map(|datagram| (datagram.to_vec(), from)));
+        Ok((first, from))
+    }
+
+    fn try_send(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+        let from = lock(&self.local_addresses).get(to);
+        match self.send_from(from, to, datagram) {
+            // The address is a broadcast address, or has moved to another machine.
+            Err(error) if from.is_some() && error.kind() != io::ErrorKind::WouldBlock => {
+                self.send_from(None, to, datagram)
+            }
+            sent => sent,
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.socket.local_addr()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The local address to which each sender has last sent. Two generations bound the memory.
+#[derive(Debug, Default)]
+struct LocalAddresses {
+    recent: BTreeMap<SocketAddr, IpAddr>,
+    older: BTreeMap<SocketAddr, IpAddr>,
+}
+
+impl LocalAddresses {
+    fn insert(&mut self, sender: SocketAddr, local: IpAddr) {
+        self.recent.insert(sender, local);
+        if self.recent.len() >= SENDERS_MIN {
+            self.older = std::mem::take(&mut self.recent);
+        }
+    }
+
+    fn get(&self, sender: SocketAddr) -> Option<IpAddr> {
+        self.recent.get(&sender).or_else(|| self.older.get(&sender)).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    fn bound(address: &str) -> UdpSocketBound {
+        UdpSocketBound::bind(address.parse().unwrap(), &[]).unwrap()
+    }
+
+    #[tokio::test]
+    async fn coalesced_and_empty_datagrams_arrive_one_by_one() {
+        let (server, client) = (bound("127.0.0.1:0"), bound("127.0.0.1:0"));
+        let destination = server.local_addr().unwrap();
+        // Loopback hands the segments of one transmission to the receiver in one buffer.
+        let (contents, segment_size) = (b"aaabbbc", Some(3));
+        let transmit = Transmit { destination, ecn: None, contents, segment_size, src_ip: None };
+        client.state.try_send((&client.socket).into(), &transmit).unwrap();
+        client.try_send(destination, b"").unwrap();
+        client.try_send(destination, b"dddd").unwrap();
+        let mut buffer = [0; 64];
+        for expected in ["aaa", "bbb", "c", "", "dddd"] {
+            let (length, from) = server.recv(&mut buffer).await.unwrap();
+            assert_eq!(&buffer[..length], expected.as_bytes());
+            assert_eq!(from, client.local_addr().unwrap());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_reply_leaves_when_its_address_is_gone() {
+        let (server, client) = (bound("127.0.0.1:0"), bound("127.0.0.1:0"));
+        let to = client.local_addr().unwrap();
+        lock(&server.local_addresses).insert(to, Ipv4Addr::BROADCAST.into());
+        server.try_send(to, b"ack").unwrap();
+        assert_eq!(client.recv(&mut [0; 8]).await.unwrap(), (3, server.local_addr().unwrap()));
+    }
+
+    #[test]
+    fn a_flood_of_senders_is_forgotten_and_a_gateway_that_keeps_sending_is_not() {
+        let sender = |number| SocketAddr::from((Ipv4Addr::from_bits(number), 1700));
+        let (gateway, local) = (sender(u32::MAX), IpAddr::from([192, 0, 2, 1]));
+        let (mut addresses, generation) = (LocalAddresses::default(), SENDERS_MIN - 1);
+        let mut flood = (0..).map(sender);
+        for _ in 0..3 {
+            addresses.insert(gateway, local);
+            flood.by_ref().take(generation).for_each(|other| addresses.insert(other, local));
+            assert_eq!(addresses.get(gateway), Some(local));
+        }
+        assert_eq!(addresses.get(sender(0)), None);
+        assert!(addresses.recent.len() + addresses.older.len() < 2 * SENDERS_MIN);
+    }
+}
