@@ -68,6 +68,12 @@ copied_binary() { # binary package
   install -m 644 deploy/tern.service "$work/debian/etc/systemd/system/"
   inside systemctl enable --now tern
   soon inside /usr/local/bin/tern health
+  # The dynamic user gets settings that only root may read.
+  inside sh -c 'umask 077; mkdir /etc/tern; echo "listen.mqtt = \"127.0.0.1:1884\"" >/etc/tern/tern.toml'
+  inside systemctl restart tern
+  soon inside bash -c ': </dev/tcp/127.0.0.1/1884'
+  soon inside /usr/local/bin/tern health
+  inside rm -r /etc/tern
   inside /usr/local/bin/tern application add copied
   if inside dpkg --install "$2"; then false; fi
   inside systemctl disable --now tern

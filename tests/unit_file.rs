@@ -6,6 +6,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use tests::process::plain;
+
 /// The systemd settings that belong in the sections `[Unit]` and `[Install]`. The test expects any
 /// setting that is not listed here to be in the `[Service]` section of the unit file.
 const UNIT: [&str; 12] = [
@@ -61,6 +63,31 @@ fn the_units_differ_only_in_program_settings_and_user() {
         unit(name).lines().filter(is_common).collect::<Vec<_>>().join("\n")
     });
     assert_eq!(copied, packaged);
+}
+
+/// Does what systemd does for `LoadCredential=` and `SetCredential=`, and runs the unit's command.
+#[test]
+fn the_units_hand_over_settings_that_only_root_may_read() {
+    for name in UNITS {
+        let (unit, folder) = (unit(name), tempfile::tempdir().unwrap());
+        let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).expect(key);
+        let (id, source) = value("LoadCredential=").split_once(':').unwrap();
+        assert_eq!(source, "/etc/tern/tern.toml");
+        let (fallback_id, fallback) = value("SetCredential=").split_once(':').unwrap();
+        assert_eq!(fallback_id, id);
+        // A region that does not exist ends the start, and shows which place has given it.
+        let refusal = |content: &str, arguments: &[&str]| {
+            std::fs::write(folder.path().join(id), content).unwrap();
+            let mut tern = plain(env!("CARGO_BIN_EXE_tern-under-test").as_ref());
+            tern.args(value("ExecStart=").split(' ').skip(1)).args(arguments);
+            tern.env("CREDENTIALS_DIRECTORY", folder.path()).current_dir(folder.path().join(".."));
+            String::from_utf8(tern.output().unwrap().stderr).unwrap()
+        };
+        let said = refusal("region = \"ATLANTIS\"", &[]);
+        assert!(said.contains("ATLANTIS"), "{name}: {said}");
+        let said = refusal(fallback, &["--region", "LEMURIA"]);
+        assert!(said.contains("LEMURIA"), "{name}: {said}");
+    }
 }
 
 #[test]

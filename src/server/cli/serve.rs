@@ -61,7 +61,10 @@ impl ServeArgs {
     pub(super) fn source(&self, data: Option<&Path>) -> Result<Source, CliError> {
         let usage = |error: ConfigError| CliError::Usage(error.to_string());
         let mut source = Source::defaults();
-        let usual = || USUAL_FILES.iter().map(PathBuf::from).find(|file| file.exists());
+        // systemd's `LoadCredential=` hands over a copy of a file that only root may read.
+        let credentials = std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from);
+        let credential = credentials.map(|folder| folder.join("tern.toml")).into_iter();
+        let usual = || credential.chain(USUAL_FILES.map(PathBuf::from)).find(|file| file.exists());
         if let Some(file) = self.config.clone().or_else(usual) {
             source.add_file(&file).map_err(usage)?;
         }
