@@ -27,6 +27,7 @@ mod page;
 mod person;
 mod recovery;
 mod released;
+mod signals;
 mod stock;
 mod story;
 mod tidy;

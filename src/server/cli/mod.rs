@@ -21,6 +21,7 @@ mod network;
 mod print;
 mod remote;
 mod serve;
+mod signals;
 mod teach;
 mod upgrade;
 mod width;
@@ -206,6 +207,10 @@ pub fn main() -> ExitCode {
 fn run(cli: Cli) -> Result<ExitCode, CliError> {
     let Cli(Line { common, command }) = cli;
     let out = Out::new(common.json);
+    if !matches!(command, Command::Serve(_) | Command::Demo(_)) {
+        signals::end_if_process_1()
+            .map_err(|error| CliError::Serve(format!("signals: {error}")))?;
+    }
     match command {
         Command::Serve(args) => return serve::run(&args, common.data.as_deref()),
         Command::Demo(args) => return serve::demo(args, out.json),

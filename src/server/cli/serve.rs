@@ -1,7 +1,7 @@
 //! Implements the commands `tern serve` and `tern demo`. `tern serve` runs a node in the current
 //! process.
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -12,9 +12,9 @@ use clap::Args;
 use host::service::StartError;
 use node::api::{Credentials, Operation, Outcome};
 use tokio::runtime::Runtime;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::client::{CliError, SOCKET};
+use super::signals::Signals;
 use crate::config::{Config, ConfigError, Source};
 use crate::demo::DemoArgs;
 use crate::handle::NodeHandle;
@@ -31,9 +31,13 @@ const NETWORK_LOOK: Duration = Duration::from_millis(500);
 /// If a graceful shutdown takes longer than this, the node prints a message that explains the
 /// delay.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(1);
-/// Signals that arrive within this interval are treated as one, because the `timeout` command sends
-/// each signal twice.
-const ONE_SIGNAL: Duration = Duration::from_millis(100);
+
+/// Like `eprintln!`, but does not panic if the terminal or the pipe is closed: the node goes on.
+macro_rules! say {
+    ($($text:tt)*) => {{
+        let _ = writeln!(std::io::stderr(), $($text)*);
+    }};
+}
 
 /// Arguments of `tern serve` and `tern doctor`.
 #[derive(Clone, Debug, Args)]
@@ -98,12 +102,14 @@ impl ServeArgs {
 
 /// Runs a node until a shutdown signal arrives or the node cannot continue.
 pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, CliError> {
+    let signals =
+        Signals::install().map_err(|error| CliError::Serve(format!("signals: {error}")))?;
     let config = await_network(&args.source(data)?);
     let config = config.map_err(|error| CliError::Usage(error.to_string()))?;
     start_logging(&config.log_level)?;
     config.remarks.iter().for_each(|remark| tracing::warn!("{remark}"));
     raise_file_limit();
-    runtime()?.block_on(serve(&config, args.until_stdin_ends))
+    runtime()?.block_on(serve(&config, &signals, args.until_stdin_ends))
 }
 
 /// Builds the node's configuration from the settings. If the machine has no network address yet, as
@@ -111,7 +117,7 @@ pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, Cli
 fn await_network(source: &Source) -> Result<Config, ConfigError> {
     let mut config = source.finish();
     if let Err(error @ ConfigError::NoAddress) = &config {
-        eprintln!("tern: waits: {error}");
+        say!("tern: waits: {error}");
     }
     while matches!(config, Err(ConfigError::NoAddress)) {
         std::thread::sleep(NETWORK_LOOK);
@@ -157,13 +163,19 @@ fn start_logging(level: &str) -> Result<(), CliError> {
     let subscriber = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
+        // It would report a closed standard error there, and panic.
+        .log_internal_errors(false)
         .with_ansi(std::io::stderr().is_terminal());
     // If logging is already set up in this process, as in tests, the first setup stays in effect.
     let _ = subscriber.try_init();
     Ok(())
 }
 
-async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliError> {
+async fn serve(
+    config: &Config,
+    signals: &Signals,
+    until_stdin_ends: bool,
+) -> Result<ExitCode, CliError> {
     // Open the storage first, because opening fails if another process is using the data folder.
     let prepared = run::prepare(&config.serve).map_err(|error| explained(&error, config))?;
     if let Some(tls) = &config.tls {
@@ -185,19 +197,17 @@ async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliE
         HttpError::Bind { address, .. } => taken("tcp", *address, "listen.http", &error),
         HttpError::Socket { .. } => CliError::Serve(error.to_string()),
     })?;
-    // Certificate renewal hooks often send SIGHUP. Install a handler so that SIGHUP does not
-    // terminate the process.
-    let _hangups = config.tls.as_ref().map(|_| signal(SignalKind::hangup()));
+    signals.defer();
     let ready = async |running: Running| greet(&running, &node, &http, config).await;
     let ended = tokio::select! {
         biased;
         ended = life.live(prepared, ready) => ended,
-        () = told_to_stop(until_stdin_ends) => {
+        () = told_to_stop(signals, until_stdin_ends) => {
             tokio::select! {
                 biased;
                 () = stop(&life, http) => {}
-                () = told_again() => {
-                    eprintln!("tern: ends at once; what it had not decided yet is lost");
+                () = signals.stop_requested() => {
+                    say!("tern: ends at once; what it had not decided yet is lost");
                 }
             }
             return Ok(ExitCode::SUCCESS);
@@ -205,7 +215,7 @@ async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliE
     };
     drop(http);
     let aside = ended.map_err(|error| explained(&error, config))?;
-    eprintln!(
+    say!(
         "tern: removed from cluster; the data is kept in {}. If you start this node again, it \
          does not serve until `tern cluster join NAME@HOST` or `tern cluster standalone`",
         aside.display()
@@ -218,7 +228,7 @@ async fn serve(config: &Config, until_stdin_ends: bool) -> Result<ExitCode, CliE
 async fn stop(life: &Life, http: HttpServer) {
     let mut drained = pin!(life.drain());
     if tokio::time::timeout(EXPLAIN_AFTER, drained.as_mut()).await.is_err() {
-        eprintln!(
+        say!(
             "tern: stops when its frames are decided, and its gateways and clients have turned to \
              other nodes, after 25 seconds at the latest; a second signal ends it at once"
         );
@@ -228,23 +238,12 @@ async fn stop(life: &Life, http: HttpServer) {
     life.stop().await;
 }
 
-/// Waits for a second shutdown signal.
-async fn told_again() {
-    tokio::time::sleep(ONE_SIGNAL).await;
-    told_to_stop(false).await;
-}
-
-/// Waits for Ctrl-C or SIGTERM. If `until_stdin_ends` is set, also returns when standard input is
-/// closed.
-async fn told_to_stop(until_stdin_ends: bool) {
-    let Ok(mut term) = signal(SignalKind::terminate()) else {
-        let _ = tokio::signal::ctrl_c().await;
-        return;
-    };
+/// Waits for a signal that stops the node. If `until_stdin_ends` is set, also returns when standard
+/// input is closed.
+async fn told_to_stop(signals: &Signals, until_stdin_ends: bool) {
     tokio::select! {
         biased;
-        _ = term.recv() => {}
-        _ = tokio::signal::ctrl_c() => {}
+        () = signals.stop_requested() => {}
         () = stdin_ended(), if until_stdin_ends => {}
     }
 }
@@ -274,32 +273,32 @@ async fn greet(running: &Running, node: &NodeHandle, http: &HttpServer, config: 
     let told = node.call(Credentials::Local, Operation::GetNode).await;
     match &told {
         Ok(Outcome::Node(info)) if !info.reason.is_empty() => {
-            eprintln!("tern {} runs and is not ready: {}", env!("CARGO_PKG_VERSION"), info.reason);
+            say!("tern {} runs and is not ready: {}", env!("CARGO_PKG_VERSION"), info.reason);
         }
-        _ => eprintln!("tern {} is ready", env!("CARGO_PKG_VERSION")),
+        _ => say!("tern {} is ready", env!("CARGO_PKG_VERSION")),
     }
-    eprintln!("  data      {}", data.display());
+    say!("  data      {}", data.display());
     if let Ok(Outcome::Node(info)) = told {
-        eprintln!("  cluster   {} {}", info.cluster_name, info.cluster_id);
-        eprintln!("  region    {}", info.region);
-        eprintln!("  devices   {}", info.counts.get("devices").copied().unwrap_or(0));
+        say!("  cluster   {} {}", info.cluster_name, info.cluster_id);
+        say!("  region    {}", info.region);
+        say!("  devices   {}", info.counts.get("devices").copied().unwrap_or(0));
     }
     let addresses = running.handle.addresses();
-    eprintln!("  gateways  udp {}", join(&addresses.gateways));
-    eprintln!("  mqtt      tcp {}", join(&addresses.mqtt[..1]));
+    say!("  gateways  udp {}", join(&addresses.gateways));
+    say!("  mqtt      tcp {}", join(&addresses.mqtt[..1]));
     for (door, address) in config.serve.mqtt_options.doors.iter().zip(&addresses.mqtt[1..]) {
-        eprintln!("  {:<9} tcp {address}", door.setting.trim_start_matches("listen."));
+        say!("  {:<9} tcp {address}", door.setting.trim_start_matches("listen."));
     }
-    eprintln!("  http      tcp {}", join(http.addresses()));
+    say!("  http      tcp {}", join(http.addresses()));
     if let Some(address) = http.https() {
-        eprintln!("  https     tcp {address}");
+        say!("  https     tcp {address}");
     }
     if let Some(password) = &running.new_password {
         // Print the password only on a terminal, so that it never ends up in a service log.
         if std::io::stderr().is_terminal() {
-            eprintln!("  user      admin, password {}", password.as_str());
+            say!("  user      admin, password {}", password.as_str());
         } else {
-            eprintln!("  user      admin, password in {}", running.password_file.display());
+            say!("  user      admin, password in {}", running.password_file.display());
         }
     }
 }
