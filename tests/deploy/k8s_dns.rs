@@ -65,6 +65,26 @@ fn single() -> Manifests {
     manifests
 }
 
+/// Docker's Swarm joins the names of stack and service with an underscore.
+#[test]
+fn names_with_underscores_lead_to_the_other_nodes() {
+    let mut manifests = Manifests::shipped("dns.yaml");
+    manifests.edit("Service", "tern-nodes")["metadata"]["name"] = json!("lora_tern");
+    let set = &mut manifests.edit("StatefulSet", "tern")["spec"];
+    (set["serviceName"], set["replicas"]) = (json!("lora_tern"), json!(2));
+    manifests.set("NODE_DNS", "lora_tern");
+    manifests.set("NODE_HOST", "$(POD_NAME).lora_tern");
+    manifests.set("NODE_NAME", "lora_tern@$(NODE_HOST)");
+    run(manifests, |kubernetes| {
+        kubernetes.until_each("it is one of two members", |pod| {
+            let cluster = pod.get(CLUSTER);
+            let members = items(&cluster["members"]).iter().filter(|one| one["running"] == true);
+            let is_own = cluster["name"] == format!("lora_tern@{}.lora_tern", pod.name);
+            pod.is_ready && is_own && members.count() == 2
+        });
+    });
+}
+
 #[test]
 fn ports_and_services_lead_to_the_node() {
     let mut manifests = single();

@@ -195,7 +195,7 @@ impl Source {
             address.map_err(|_| format!("`{text}` is not an address like 10.0.0.2 or 10.0.0.2:53"))
         };
         Ok(Dns {
-            name: self.read("cluster.dns.name", |text| match Name::from_utf8(text) {
+            name: self.read("cluster.dns.name", |text| match Name::from_str_relaxed(text) {
                 _ if text.is_empty() => Err("discovery by dns needs this name".to_owned()),
                 _ if text.contains("$(") => Err(format!(
                     "`{text}` has a variable that was not replaced: in a pod, list that variable \

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
-use hickory_resolver::proto::rr::{RData, Record, RecordType};
+use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
 use host::discovery::Board;
 
 use super::{addresses_of, pause};
@@ -111,6 +111,8 @@ async fn records(
     name: &str,
     kind: RecordType,
 ) -> Result<Vec<Record>, String> {
+    // The strict parser refuses an underscore within a label, as in Swarm's `tasks.lora_tern`.
+    let name = Name::from_str_relaxed(name).map_err(|error| error.to_string())?;
     match resolver.lookup(name, kind).await {
         Ok(lookup) => Ok(lookup.answers().to_vec()),
         Err(error) if error.is_no_records_found() => Ok(Vec::new()),
