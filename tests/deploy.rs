@@ -11,6 +11,7 @@ mod kubernetes;
 mod manifests;
 mod package;
 mod pod;
+mod rollout;
 
 use std::path::Path;
 use std::process::Command;

@@ -36,6 +36,10 @@ spec:
   serviceName: tern-nodes
   # By default the second pod starts when the first is ready, but one node of three is never ready.
   podManagementPolicy: Parallel
+  # A rolling update of parallel pods deletes a healthy pod while another one is down, and does not
+  # ask the disruption budget. rollout.sh replaces the pods instead. The null removes the default of
+  # an existing StatefulSet, which Kubernetes refuses beside OnDelete.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
     matchLabels:
       app.kubernetes.io/name: tern
@@ -47,7 +51,7 @@ spec:
       serviceAccountName: tern
       # Kubernetes would describe the services in variables that begin with TERN_, as settings do.
       enableServiceLinks: false
-      # A node that stops lets its gateways turn to other nodes first, which takes up to 25 seconds.
+      # Covers the 20 seconds of preStop, and up to 25 seconds in which the node drains.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -118,6 +122,11 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
+          # kube-proxy drops the datagrams for a pod as soon as its node drains and is not ready. So
+          # the node stays ready until the load balancer has turned to other machines.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 20}
           resources:
             requests: {cpu: 250m, memory: 512Mi}
           securityContext:

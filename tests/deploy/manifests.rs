@@ -42,6 +42,7 @@ fn json_of(yaml: &Yaml) -> Value {
     match yaml {
         Yaml::String(text) => json!(text),
         Yaml::Integer(number) => json!(number),
+        Yaml::Null => Value::Null,
         Yaml::Boolean(truth) => json!(truth),
         Yaml::Array(list) => list.iter().map(json_of).collect(),
         Yaml::Hash(map) => {
@@ -245,6 +246,22 @@ fn the_manifests_fit_together() {
     }
     let expect = json!({"name": "TERN_CLUSTER__EXPECT", "value": set["replicas"].to_string()});
     assert!(items(&container["env"]).contains(&expect));
-    assert!(manifests.pod()["terminationGracePeriodSeconds"].as_u64().unwrap() > 25);
     assert_eq!(container["image"], concat!("tern:", env!("CARGO_PKG_VERSION")));
+}
+
+/// Source: github.com/kubernetes/kubernetes, `pkg/proxy/topology.go`: a pod that terminates gets
+/// datagrams only while it is still serving, which a node that drains is not.
+#[test]
+fn a_pod_serves_until_the_load_balancer_has_turned_and_then_has_time_to_drain() {
+    let manifests = Manifests::shipped("dns.yaml");
+    let sleep = manifests.container()["lifecycle"]["preStop"]["sleep"]["seconds"].as_u64().unwrap();
+    assert!(sleep >= 20);
+    assert!(manifests.pod()["terminationGracePeriodSeconds"].as_u64().unwrap() > sleep + 25);
+}
+
+#[test]
+fn the_name_for_discovery_is_absolute() {
+    let manifests = Manifests::shipped("dns.yaml");
+    let name = items(&manifests.container()["env"]).iter().find(|one| one["name"] == "NODE_DNS");
+    assert!(name.unwrap()["value"].as_str().unwrap().ends_with('.'));
 }
