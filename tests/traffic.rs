@@ -281,6 +281,7 @@ pub fn push(gateway: GatewayEui, token: u16, tmst: u32, phy_payload: Vec<u8>) ->
         // transmits on RF chain 0.
         rf_chain: 1,
         antenna: 0,
+        board: None,
         tmst: Some(tmst),
         crc: CrcStatus::Ok,
     };

@@ -138,6 +138,7 @@ impl Talk {
             antenna: 0,
             dev_addr: None,
             context: bytes::Bytes::new(),
+            uplink_at: None,
         };
         if let Ok((_, bytes)) = self.server.send(self.now, &downlink, GatewaySettings::default()) {
             self.in_flight.insert(self.next_id);

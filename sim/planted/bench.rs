@@ -210,6 +210,7 @@ impl Bench {
             channel: 0,
             rf_chain: 0,
             antenna: 0,
+            board: None,
             tmst: Some(self.counter(place)),
             crc: CrcStatus::Ok,
         };

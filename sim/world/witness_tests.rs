@@ -28,6 +28,7 @@ fn pull_resp(tmst: u32, phy_payload: Vec<u8>) -> Vec<u8> {
         frequency_hz: 868_100_000,
         rf_chain: 0,
         antenna: 0,
+        board: None,
         power_dbm: 14,
         modulation: EU868.modulation(5).unwrap(),
         inverted_polarity: true,

@@ -6,13 +6,17 @@
 //! drain [`Gateways::poll_output`]. Several listeners can receive messages from the same gateway. A
 //! gateway's downlinks are sent over the listener that received the gateway's latest PULL_DATA.
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use clock::Instant;
-use lorawan::{Downlink, GatewayEui};
+use lorawan::{Downlink, GatewayEui, TxAck};
 
-use crate::semtech::{self, SeenGateway, Server, Tally};
-use crate::values::{Acknowledging, GatewaySettings, KnownGateway, Output, SendError};
+use crate::semtech::{self, SeenGateway, Server, Tally, Version};
+use crate::semtech_schedule::{TxSchedule, start_of};
+use crate::values::{
+    Acknowledging, GatewaySettings, KnownGateway, Output, PATH_AGE_MAX, SendError,
+};
 
 /// One of the listeners on which a node receives gateway traffic. Each gateway protocol has its own
 /// variant.
@@ -26,6 +30,8 @@ enum Listener {
 #[derive(Debug, Default)]
 pub struct Gateways {
     listeners: Vec<Listener>,
+    schedule: TxSchedule,
+    outputs: VecDeque<Output>,
 }
 
 impl Gateways {
@@ -78,10 +84,50 @@ impl Gateways {
     /// Sends a downlink over the listener that received the gateway's latest PULL_DATA.
     ///
     /// * Returns the datagram to send to the gateway. A later output of [`Self::poll_output`]
-    ///   reports whether the gateway has accepted the downlink.
+    ///   reports whether the gateway has accepted the downlink. For a forwarder of protocol version
+    ///   1 it returns an [`Output::TxAck`] in the gateway's place, and the datagram follows shortly
+    ///   before the downlink is due.
     /// * Errors: the reason why the downlink cannot be sent. If this function returns an error,
     ///   [`Self::poll_output`] reports nothing about the downlink.
     pub fn send(
+        &mut self,
+        now: Instant,
+        downlink: &Downlink,
+        settings: GatewaySettings,
+    ) -> Result<Output, SendError> {
+        let Downlink { gateway, downlink_id, .. } = *downlink;
+        let Some(start) = start_of(downlink).filter(|_| self.lacks_queue(now, gateway)) else {
+            return self.send_now(now, downlink, settings);
+        };
+        let status = self.schedule.add(now, start, downlink, settings);
+        self.release_due(now);
+        Ok(Output::TxAck(TxAck { gateway, downlink_id, status }))
+    }
+
+    /// Returns the number of downlinks that are held back until shortly before they are due.
+    pub fn scheduled(&self) -> usize {
+        self.schedule.waiting()
+    }
+
+    /// Returns whether a gateway is reachable, and speaks protocol version 1.
+    fn lacks_queue(&self, now: Instant, gateway: GatewayEui) -> bool {
+        let paths = self.listeners.iter().filter_map(|Listener::Semtech(one)| one.path(gateway));
+        paths.max_by_key(|path| path.last_pull).is_some_and(|path| {
+            path.version == Version::V1 && now.since(path.last_pull) <= PATH_AGE_MAX
+        })
+    }
+
+    /// Sends the held downlinks that are due. The listener then reports each as accepted once
+    /// more, which matches no open request of the caller.
+    fn release_due(&mut self, now: Instant) {
+        while let Some((downlink, settings)) = self.schedule.take_due(now) {
+            let Downlink { gateway, downlink_id, .. } = downlink;
+            let sent = self.send_now(now, &downlink, settings);
+            self.outputs.push_back(sent.unwrap_or(Output::TxSilent { gateway, downlink_id }));
+        }
+    }
+
+    fn send_now(
         &mut self,
         now: Instant,
         downlink: &Downlink,
@@ -97,6 +143,9 @@ impl Gateways {
 
     /// Returns the next output; `None` if there is none now.
     pub fn poll_output(&mut self) -> Option<Output> {
+        if let Some(output) = self.outputs.pop_front() {
+            return Some(output);
+        }
         let mut listeners = self.listeners.iter_mut().zip(0..);
         listeners.find_map(|(Listener::Semtech(server), number)| {
             Some(output_of(number, server.poll_output()?))
@@ -107,11 +156,13 @@ impl Gateways {
     /// says why.
     pub fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let listeners = self.listeners.iter();
-        listeners.filter_map(|Listener::Semtech(server)| server.poll_timeout()).min()
+        let acks = listeners.filter_map(|Listener::Semtech(server)| server.poll_timeout());
+        acks.chain(self.schedule.next_deadline().map(|at| (at, "held downlink"))).min()
     }
 
     /// Handles every deadline that has passed.
     pub fn handle_timeout(&mut self, now: Instant) {
+        self.release_due(now);
         for Listener::Semtech(server) in &mut self.listeners {
             server.handle_timeout(now);
         }
@@ -238,6 +289,7 @@ mod tests {
             antenna: 0,
             dev_addr: None,
             context: bytes::Bytes::new(),
+            uplink_at: None,
         };
         let settings = GatewaySettings::default();
         let sent = gateways.send(Instant::from_secs(second), &downlink, settings)?;

@@ -11,6 +11,7 @@
 pub mod semtech;
 
 mod gateways;
+mod semtech_context;
 mod semtech_fields;
 mod semtech_flight;
 mod semtech_head;
@@ -19,6 +20,7 @@ mod semtech_push;
 mod semtech_radio;
 mod semtech_refusal;
 mod semtech_rxpk;
+mod semtech_schedule;
 mod semtech_seen;
 mod semtech_server;
 mod semtech_stat;
@@ -34,5 +36,7 @@ pub use values::{
 
 #[cfg(test)]
 mod semtech_codec_tests;
+#[cfg(test)]
+mod semtech_downlink_tests;
 #[cfg(test)]
 mod semtech_server_tests;

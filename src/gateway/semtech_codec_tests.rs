@@ -79,6 +79,7 @@ fn a_frame_as_the_reference_forwarder_writes_it() {
         channel: 2,
         rf_chain: 1,
         antenna: 0,
+        board: None,
         tmst: Some(3_512_348_611),
         crc: CrcStatus::Ok,
     };
@@ -393,6 +394,7 @@ fn txpk() -> Txpk {
         frequency_hz: 869_525_000,
         rf_chain: 0,
         antenna: 0,
+        board: None,
         power_dbm: 27,
         modulation: Modulation::Lora {
             spreading_factor: 12,
@@ -516,6 +518,7 @@ proptest! {
             channel,
             rf_chain,
             antenna,
+            board: None,
             tmst: Some(tmst),
             crc: CrcStatus::Ok,
         };
@@ -540,7 +543,7 @@ proptest! {
     ) {
         let txpk = Txpk {
             timing, frequency_hz, rf_chain, antenna, power_dbm, modulation,
-            inverted_polarity, no_crc, phy_payload,
+            inverted_polarity, no_crc, phy_payload, board: None,
         };
         let bytes = txpk.encode(Version::V2, token);
         prop_assert_eq!(parse_downward(&bytes), Ok(Downward::PullResp { token, txpk }));

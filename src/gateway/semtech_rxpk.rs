@@ -16,6 +16,7 @@ use clock::{GpsTime, Instant, WallTime};
 use lorawan::{CrcStatus, GatewayEui, Modulation, Uplink};
 use serde_json::value::RawValue;
 
+use crate::semtech_context;
 use crate::semtech_fields::Fields;
 use crate::semtech_head::short;
 use crate::semtech_radio::{
@@ -114,6 +115,8 @@ pub struct Rxpk {
     pub rf_chain: u8,
     /// Number of the antenna with the best signal; 0 if missing.
     pub antenna: u8,
+    /// `brd`: the concentrator board, on a gateway that has several.
+    pub board: Option<u32>,
     /// Value of the concentrator's counter at the end of the frame, in microseconds; `None` if
     /// missing.
     pub tmst: Option<u32>,
@@ -157,6 +160,7 @@ impl Rxpk {
             channel: signal.channel.or(fields.whole("chan")).unwrap_or(0),
             rf_chain: fields.whole("rfch").unwrap_or(0),
             antenna: signal.antenna.or(fields.whole("ant")).unwrap_or(0),
+            board: fields.whole("brd"),
             tmst: fields.counter("tmst"),
             crc,
         })
@@ -165,13 +169,14 @@ impl Rxpk {
     /// Converts the received frame to an [`Uplink`], the type that all gateway protocols share.
     ///
     /// * `received_at`: when this node received the datagram.
-    /// * `context`: data that the listener will need later, when it responds to this frame.
+    /// * `source`: what tells the packet forwarder apart from others with the same EUI.
     pub(crate) fn into_uplink(
         self,
         gateway: GatewayEui,
         received_at: Instant,
-        context: Bytes,
+        source: Bytes,
     ) -> Uplink {
+        let context = semtech_context::join(source, self.board);
         Uplink {
             phy_payload: self.phy_payload,
             gateway,
@@ -206,6 +211,9 @@ impl Rxpk {
         let _ = write!(json, r#""chan":{},"rfch":{}"#, self.channel, self.rf_chain);
         if self.antenna != 0 {
             let _ = write!(json, r#","ant":{}"#, self.antenna);
+        }
+        if let Some(board) = self.board {
+            let _ = write!(json, r#","brd":{board}"#);
         }
         let stat = match self.crc {
             CrcStatus::Ok => 1,

@@ -18,6 +18,7 @@ use clock::{Duration, Instant};
 use lorawan::{Downlink, DownlinkTiming, GatewayEui, Modulation, TxAck, TxStatus, Uplink};
 use sabotage::Bug;
 
+use crate::semtech_context;
 use crate::semtech_flight::{Flight, Flights};
 use crate::semtech_head::{AckKind, Head, UpwardKind, Version, encode_ack, split_upward};
 use crate::semtech_push::PushData;
@@ -41,6 +42,8 @@ pub const UNREGISTERED_MAX: usize = 256;
 /// close to the transmission; the strictest require 42.5 ms of lead time. The 80 ms consist of 42.5
 /// ms of lead time for the packet forwarder and 37.5 ms for network latency.
 const RETRY_LEAD_MIN: Duration = Duration::from_millis(80);
+/// Longest TX_ACK that is passed on to all other nodes, in bytes. A real one has fewer than 100.
+const STRAY_TX_ACK_LEN_MAX: usize = 512;
 
 /// An output of the listener.
 #[derive(Clone, Debug, PartialEq)]
@@ -239,9 +242,10 @@ impl Server {
         if matches!(downlink.modulation, Modulation::LrFhss { .. }) {
             return Err(SendError::Modulation);
         }
+        let (source, _) = semtech_context::split(&downlink.context);
         let path = self
             .seen(downlink.gateway)
-            .and_then(|entry| Some(entry.ways.of_frame(now, entry.path?, &downlink.context)));
+            .and_then(|entry| Some(entry.ways.of_frame(now, entry.path?, source)));
         let path_age = path.map(|path| now.since(path.last_pull));
         let Some(path) = path.filter(|path| now.since(path.last_pull) <= PATH_AGE_MAX) else {
             return Err(SendError::NoPath { path_age });
@@ -444,8 +448,11 @@ impl Server {
         let Some(flight) = self.flights.land(gateway, token) else {
             self.tally.tx_ack_unknown += 1;
             self.refuse(from, Some(gateway), Refusal::UnknownToken { token });
-            let datagram = datagram.to_vec();
-            return self.outputs.push_back(Output::StrayTxAck { gateway, datagram });
+            if datagram.len() <= STRAY_TX_ACK_LEN_MAX {
+                let datagram = datagram.to_vec();
+                self.outputs.push_back(Output::StrayTxAck { gateway, datagram });
+            }
+            return;
         };
         self.tally.tx_ack += 1;
         self.landed(now, gateway, flight, &reply, Some(from));
@@ -552,6 +559,7 @@ fn txpk_of(downlink: &Downlink, settings: GatewaySettings) -> Txpk {
         frequency_hz: downlink.frequency_hz,
         rf_chain: settings.rf_chain.unwrap_or(downlink.rf_chain),
         antenna: downlink.antenna,
+        board: semtech_context::split(&downlink.context).1,
         power_dbm: settings.power_max_dbm.map_or(wanted_dbm, |max| wanted_dbm.min(max)),
         modulation: downlink.modulation,
         inverted_polarity: true,

@@ -51,6 +51,7 @@ fn rxpk(tmst: u32) -> Rxpk {
         channel: 0,
         rf_chain: 1,
         antenna: 0,
+        board: None,
         tmst: Some(tmst),
         crc: CrcStatus::Ok,
     }
@@ -75,6 +76,7 @@ fn downlink(downlink_id: u32, eirp_dbm: i8, timing: DownlinkTiming) -> Downlink 
         antenna: 0,
         dev_addr: None,
         context: Bytes::new(),
+        uplink_at: None,
     }
 }
 

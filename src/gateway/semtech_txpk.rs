@@ -82,8 +82,10 @@ pub struct Txpk {
     pub frequency_hz: u32,
     /// `rfch`: the index of the RF chain that transmits the frame.
     pub rf_chain: u8,
-    /// `ant`: the index of the antenna; omitted if it is 0.
+    /// `ant`: the index of the antenna; omitted if it is 0 and there is no `board`.
     pub antenna: u8,
+    /// `brd`: the concentrator board whose counter `tmst` refers to.
+    pub board: Option<u32>,
     /// `powe`: power at the antenna's connector, in dBm.
     pub power_dbm: i8,
     /// Modulation of the frame.
@@ -110,6 +112,7 @@ struct RawTxpk<'a> {
     freq: f64,
     rfch: u8,
     ant: Option<u8>,
+    brd: Option<u32>,
     powe: Option<f64>,
     #[serde(borrow)]
     modu: Cow<'a, str>,
@@ -169,6 +172,7 @@ impl Txpk {
                 .ok_or_else(|| TxpkError::Frequency(format!("{:e}", txpk.freq)))?,
             rf_chain: txpk.rfch,
             antenna: txpk.ant.unwrap_or(0),
+            board: txpk.brd,
             power_dbm,
             modulation: txpk.modulation().ok_or(TxpkError::Modulation)?,
             inverted_polarity: txpk.ipol.unwrap_or(false),
@@ -190,8 +194,11 @@ impl Txpk {
         };
         let frequency = megahertz(self.frequency_hz);
         let _ = write!(json, r#","freq":{frequency},"rfch":{}"#, self.rf_chain);
-        if self.antenna != 0 {
+        if self.antenna != 0 || self.board.is_some() {
             let _ = write!(json, r#","ant":{}"#, self.antenna);
+        }
+        if let Some(board) = self.board {
+            let _ = write!(json, r#","brd":{board}"#);
         }
         let modulation = encode_modulation(self.modulation);
         let _ = write!(json, r#","powe":{},{modulation}"#, self.power_dbm);

@@ -191,6 +191,9 @@ pub struct Downlink {
     /// The [`Uplink::context`] of the uplink that this downlink answers; empty if there is no such
     /// uplink.
     pub context: Bytes,
+    /// The [`Uplink::received_at`] of the uplink that this downlink answers, on this node's clock;
+    /// `None` if there is no such uplink, or if the time is not known.
+    pub uplink_at: Option<Instant>,
 }
 
 /// The outcome of a [`Downlink`]. The variant names follow the Semtech UDP protocol and

@@ -213,6 +213,10 @@ impl Node {
                     }
                 }
                 Step::Parting => {
+                    let downlinks = self.gateways.scheduled();
+                    if downlinks > 0 {
+                        tracing::warn!(downlinks, "downlinks are due after the stop: not sent");
+                    }
                     if is_held {
                         let frames = self.mac.frames_in_hand();
                         tracing::warn!(frames, "the log has not decided all frames in time");
@@ -258,7 +262,8 @@ impl Node {
             }
             Step::Finishing if sabotage::planted(Bug::FramesDroppedAtStop) => false,
             Step::Finishing => {
-                self.mac.is_busy(now) || !self.orders.is_empty() || self.api.is_writing()
+                let sends = !self.orders.is_empty() || self.gateways.scheduled() > 0;
+                self.mac.is_busy(now) || sends || self.api.is_writing()
             }
             // Without a quorum, the clients' disconnections cannot be committed, so the node does
             // not wait for those commits. The cluster marks the node's MQTT clients as disconnected

@@ -105,7 +105,7 @@ impl Node {
     /// Sends a downlink through one of this node's gateways, on behalf of another node. Rejects the
     /// downlink if the gateway is already scheduled to transmit another frame at that time.
     fn handle_order(&mut self, now: Now, from: NodeId, order: SendOrder) {
-        let downlink = order.build();
+        let downlink = order.build(now.instant, self.peers.transit(from));
         let (gateway, downlink_id) = (downlink.gateway, downlink.downlink_id);
         if self.orders.len() >= ORDERS_MAX {
             self.orders.pop_first();

@@ -141,7 +141,7 @@ impl Node {
         if let Some((node, age)) = self.peers.path(now.instant, gateway)
             && own_age.is_none_or(|own| age < own)
         {
-            let order = PeerMessage::Send(Box::new(SendOrder::of(downlink)));
+            let order = PeerMessage::Send(Box::new(SendOrder::of(downlink, now.instant)));
             self.metrics.count("tern_downlinks_total", "over_another_node");
             return self.peers.tell(node, order);
         }

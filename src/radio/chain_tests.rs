@@ -176,6 +176,7 @@ impl Chain {
             antenna: 0,
             dev_addr: Some(DEV_ADDR),
             context: uplink.context.clone(),
+            uplink_at: None,
         };
         let settings = GatewaySettings::default();
         let (to, bytes) = self.server.send(self.now, &downlink, settings).unwrap();

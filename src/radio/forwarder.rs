@@ -415,6 +415,7 @@ impl Forwarder {
             channel,
             rf_chain,
             antenna: 0,
+            board: None,
             tmst: Some(self.counter(frame.ends_at())),
             crc: CrcStatus::Ok,
         })

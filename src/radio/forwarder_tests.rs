@@ -66,6 +66,7 @@ fn txpk(timing: TxTiming) -> Txpk {
         frequency_hz: 868_100_000,
         rf_chain: 0,
         antenna: 0,
+        board: None,
         power_dbm: 14,
         modulation: SF7,
         inverted_polarity: true,
@@ -496,6 +497,7 @@ fn it_gets_on_with_our_own_server() {
         antenna: 0,
         dev_addr: None,
         context: uplink.context.clone(),
+        uplink_at: None,
     };
     let settings = GatewaySettings::default();
     let (to, bytes) = server.send(at(1_300_000), &downlink, settings).unwrap();

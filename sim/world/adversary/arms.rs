@@ -204,6 +204,7 @@ impl Arms {
                 channel: 0,
                 rf_chain: 0,
                 antenna: 0,
+                board: None,
                 tmst: Some(0),
                 crc: CrcStatus::Ok,
             },

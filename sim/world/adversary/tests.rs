@@ -26,6 +26,7 @@ fn rxpk(phy_payload: &'static [u8]) -> Rxpk {
         channel: 0,
         rf_chain: 0,
         antenna: 0,
+        board: None,
         tmst: Some(1_000),
         crc: CrcStatus::Ok,
     }

@@ -67,6 +67,7 @@ impl Candidate {
             antenna: self.antenna,
             dev_addr: frame.dev_addr,
             context: self.context.clone(),
+            uplink_at: Some(self.uplink.at),
         }
     }
 

@@ -265,10 +265,13 @@ pub(crate) struct SendOrder {
     #[n(10)]
     #[cbor(with = "super::cbor_context", has_nil)]
     context: Bytes,
+    /// Time since the answered uplink arrived, in microseconds. Older nodes skip this field.
+    #[n(11)]
+    uplink_age_us: Option<u64>,
 }
 
 impl SendOrder {
-    pub(crate) fn of(downlink: &Downlink) -> Self {
+    pub(crate) fn of(downlink: &Downlink, now: Instant) -> Self {
         Self {
             downlink_id: downlink.downlink_id,
             gateway: downlink.gateway,
@@ -287,10 +290,13 @@ impl SendOrder {
             antenna: downlink.antenna,
             dev_addr: downlink.dev_addr,
             context: downlink.context.clone(),
+            uplink_age_us: downlink.uplink_at.map(|at| micros(now.since(at))),
         }
     }
 
-    pub(crate) fn build(self) -> Downlink {
+    /// * `transit`: approximate network delay of the message.
+    pub(crate) fn build(self, now: Instant, transit: Duration) -> Downlink {
+        let uplink_age = self.uplink_age_us.map(|age| Duration::from_micros(age) + transit);
         Downlink {
             downlink_id: self.downlink_id,
             gateway: self.gateway,
@@ -309,6 +315,7 @@ impl SendOrder {
             antenna: self.antenna,
             dev_addr: self.dev_addr,
             context: self.context,
+            uplink_at: uplink_age.map(|age| now.saturating_sub(age)),
         }
     }
 }
@@ -409,6 +416,7 @@ mod tests {
             antenna: 0,
             dev_addr: None,
             context: vec![0xC0; context_len].into(),
+            uplink_at: None,
         }
     }
 
@@ -417,7 +425,7 @@ mod tests {
     }
 
     fn order(downlink: &Downlink) -> Vec<u8> {
-        PeerMessage::Send(Box::new(SendOrder::of(downlink))).encode()
+        PeerMessage::Send(Box::new(SendOrder::of(downlink, NOW))).encode()
     }
 
     fn heard(bytes: &[u8]) -> Uplink {
@@ -427,7 +435,7 @@ mod tests {
 
     fn ordered(bytes: &[u8]) -> Downlink {
         let Some(PeerMessage::Send(message)) = PeerMessage::decode(bytes) else { panic!() };
-        message.build()
+        message.build(NOW, Duration::ZERO)
     }
 
     #[test]
@@ -438,6 +446,25 @@ mod tests {
         }
         let untold = Uplink { tmst: None, ..uplink(3) };
         assert_eq!(heard(&handed_over(&untold)), untold);
+    }
+
+    #[test]
+    fn an_order_carries_the_age_of_its_uplink_where_older_nodes_skip_it() {
+        #[derive(Decode)]
+        struct Older {
+            #[n(0)]
+            downlink_id: u32,
+        }
+        let uplink_at = Some(Instant::from_millis(8_700));
+        let order = SendOrder::of(&Downlink { uplink_at, ..downlink(0) }, NOW);
+        let bytes = minicbor::to_vec(&order).unwrap();
+        assert_eq!(minicbor::decode::<Older>(&bytes).unwrap().downlink_id, 5);
+        let order: SendOrder = minicbor::decode(&bytes).unwrap();
+        let built = order.build(Instant::from_secs(100), Duration::from_millis(20));
+        assert_eq!(
+            built,
+            Downlink { uplink_at: Some(Instant::from_millis(99_680)), ..downlink(0) }
+        );
     }
 
     #[test]

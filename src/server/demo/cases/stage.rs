@@ -270,6 +270,7 @@ impl Radio {
                 channel: 0,
                 rf_chain: 0,
                 antenna: 0,
+                board: None,
                 tmst: Some(UPLINK_TMST),
                 crc: CrcStatus::Ok,
             };
