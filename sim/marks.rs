@@ -120,7 +120,7 @@ marks! {
     StoppedByRot "stopped-by-rot": "a node stopped while its disk held rotten data";
     JoinRefused "dev-nonce-refused" => "tern_uplinks_refused_total" "dev_nonce_used":
         "a join-request with a used DevNonce was refused";
-    LateCopyRefused "late-copy-refused" => "tern_uplinks_refused_total" "f_cnt_too_low":
+    LateCopyRefused "late-copy-refused" => "tern_uplinks_refused_total" "f_cnt_too_low|late_copy":
         "an uplink with a counter that is too low was refused";
     MicRefused "mic-refused" => "tern_uplinks_refused_total" "mic":
         "a frame with a wrong MIC was refused";
@@ -200,7 +200,8 @@ impl Marks {
             let family = metrics.iter().find(|metric| metric.name == name);
             let samples = family.into_iter().flat_map(|metric| &metric.samples);
             let labelled = |labels: &[(&str, String)]| {
-                labels.iter().any(|(key, value)| *key == "reason" && value == reason)
+                let counts = |value: &str| reason.split('|').any(|one| one == value);
+                labels.iter().any(|(key, value)| *key == "reason" && counts(value))
             };
             let now: f64 =
                 samples.filter(|(labels, _)| labelled(labels)).map(|(_, value)| *value).sum();

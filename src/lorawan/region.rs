@@ -185,6 +185,8 @@ pub struct ClassB {
 pub struct Region {
     /// The common name of the region, as it appears in the configuration and in the API.
     pub name: &'static str,
+    /// Lower and upper edge of the region's band, in hertz.
+    pub band_hz: [u32; 2],
     /// Channels that every device has, in the order of their indices. In a fixed channel plan, the
     /// 500 kHz channels come last.
     pub uplink: &'static [ChannelBlock],
@@ -384,6 +386,33 @@ impl Region {
     /// Finds the sub-band that contains `frequency_hz`.
     pub fn sub_band(&self, frequency_hz: u32) -> Option<&SubBand> {
         self.sub_bands.iter().find(|band| (band.from_hz..=band.to_hz).contains(&frequency_hz))
+    }
+
+    /// Returns whether `frequency_hz` lies in the region's band.
+    pub const fn is_in_band(&self, frequency_hz: u32) -> bool {
+        self.band_hz[0] <= frequency_hz && frequency_hz <= self.band_hz[1]
+    }
+
+    /// Returns whether a device of this region can have an uplink channel at `frequency_hz`.
+    pub fn is_uplink_frequency(&self, frequency_hz: u32) -> bool {
+        if self.is_fixed_plan() {
+            return self.uplink_channel_index(frequency_hz, []).is_some();
+        }
+        self.is_in_band(frequency_hz)
+    }
+
+    /// Returns whether a gateway may send at `frequency_hz` with the data rate index `dr`. The
+    /// centre must lie in a sub-band, and the whole width of the signal in the region's band.
+    pub fn allows_downlink(&self, frequency_hz: u32, dr: u8) -> bool {
+        let half_hz = match self.data_rate(dr).filter(|rate| rate.down).map(|r| r.modulation) {
+            Some(Modulation::Lora { bandwidth_hz, .. }) => bandwidth_hz / 2,
+            // Carson's rule.
+            Some(Modulation::Fsk { bitrate_bps, deviation_hz }) => deviation_hz + bitrate_bps / 2,
+            Some(Modulation::LrFhss { .. }) | None => return false,
+        };
+        self.sub_band(frequency_hz).is_some()
+            && self.is_in_band(frequency_hz.saturating_sub(half_hz))
+            && self.is_in_band(frequency_hz.saturating_add(half_hz))
     }
 
     /// Radiated power of a downlink on `frequency_hz`, in dBm EIRP. The operator can set a

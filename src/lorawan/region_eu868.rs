@@ -9,6 +9,7 @@ use crate::region_rate::{fsk50, lora, lr_fhss};
 /// The duty cycle limit in EU863-870 is mostly 1 %.
 pub static EU868: Region = Region {
     name: "EU868",
+    band_hz: [863_000_000, 870_000_000],
     uplink: &[ChannelBlock {
         first_hz: 868_100_000,
         step_hz: 200_000,

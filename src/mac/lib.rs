@@ -44,7 +44,7 @@ pub use machine::{
     CounterKind, CursorWrite, DEDUP_DEFAULT, DOWNLINK_WAIT_DEFAULT, DevAddrPrefix, Devices, Effect,
     FrameName, GATEWAY_DELAY_DEFAULT, GatewayView, HOLD_BYTES_DEFAULT, HoldFigures, HoldWrite,
     Home, JoinView, LogCode, LogEvent, LogLevel, Mac, MacConfig, NotSent, SessionView, Step,
-    UplinkError, UsedBefore, Verdict, What,
+    UplinkError, UsedBefore, Verdict, What, WrongPlan,
 };
 pub use profile::MacProfile;
 pub use region::EXTRA_CHANNELS_MAX;

@@ -110,6 +110,7 @@ impl Node {
                     | mac::What::Kept { .. }
                     | mac::What::Late { .. }
                     | mac::What::Joined { .. }
+                    | mac::What::WrongPlan(_)
                     | mac::What::Repeated { .. } => "tern_uplinks_total",
                     mac::What::Refused(_) | mac::What::Dropped { .. } => {
                         "tern_uplinks_refused_total"

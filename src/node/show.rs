@@ -59,6 +59,7 @@ const fn is_join(error: &UplinkError) -> bool {
             | UplinkError::JoinMic { .. }
             | UplinkError::DevNonceUsed { .. }
             | UplinkError::JoinNonceExhausted { .. }
+            | UplinkError::JoinOutOfBand { .. }
     )
 }
 
@@ -66,7 +67,10 @@ const fn is_join(error: &UplinkError) -> bool {
 pub(crate) fn verdict(now: Now, verdict: &Verdict) -> WatchLine {
     let (kind, level, remedy) = match &verdict.what {
         What::Accepted { .. } | What::Late { .. } => ("uplink", WatchLevel::Good, None),
-        What::Kept { .. } => ("uplink", WatchLevel::Note, None),
+        What::Kept { .. } | What::Refused(UplinkError::LateCopy { .. }) => {
+            ("uplink", WatchLevel::Note, None)
+        }
+        What::WrongPlan(report) => ("gateway", WatchLevel::Bad, Some(report.remedy())),
         What::Dropped { .. } => {
             ("uplink", WatchLevel::Bad, Some("raise the setting storage.hold".to_owned()))
         }
@@ -127,6 +131,7 @@ const fn of_not_sent(reason: NotSent) -> Option<&'static str> {
         NotSent::NoNumber => Some("let the device join anew"),
         NotSent::NotGranted => Some("bring the missing nodes back: see `tern cluster status`"),
         NotSent::NoKey => Some("this node lacks the key file of the data folder"),
+        NotSent::OutOfBand => Some("check the gateway's frequency plan and the profile's region"),
         NotSent::Refused | NotSent::NoWindow | NotSent::TooLarge => None,
     }
 }
@@ -300,6 +305,16 @@ mod tests {
         assert_eq!(ended(CloseCause::ClientLeft { reason: ReasonCode::Success }), None);
         let line = ended(CloseCause::KeepAlive).unwrap();
         assert!(line.verdict.starts_with("dashboard (192.0.2.7:4000): "), "{}", line.verdict);
+    }
+
+    #[test]
+    fn a_gateway_with_the_wrong_plan_is_named() {
+        let report = mac::WrongPlan { gateway: ID, frequency_hz: 904_100_000, region: "EU868" };
+        let (dev_eui, what) = (lorawan::DevEui::from_be_bytes([2; 8]), What::WrongPlan(report));
+        let line = verdict(NOW, &Verdict { at: NOW.wall, dev_eui, gateway: Some(ID), what });
+        let text = "gateway 0101010101010101 reports 904.1 MHz, outside the frequency plan EU868";
+        assert_eq!((line.verdict.as_str(), line.level), (text, WatchLevel::Bad));
+        assert!(line.remedy.unwrap().starts_with("set gateway 0101010101010101 to EU868"));
     }
 
     #[test]

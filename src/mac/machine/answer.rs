@@ -119,10 +119,15 @@ impl Mac {
             Some(Repeat::TooOften) => false,
             None => question.due,
         };
-        let best = flow.heard.first().map(|heard| heard.reception.gateway);
-        let text = format!("uplink {f_cnt} received again");
         let ask = self.plan_of(&question, body, true);
         let content = bare(devices, &question, body);
+        // Two gateways that send the same answer at the same moment drown each other out.
+        let is_settled = !answered || matches!(&repeat, Some(Repeat::Answer(one)) if one.sent);
+        if is_settled && let Some(late) = self.recent.check_repeat(flow, question.session()) {
+            return self.refuse(now, flow, late);
+        }
+        let best = flow.heard.first().map(|heard| heard.reception.gateway);
+        let text = format!("uplink {f_cnt} received again");
         self.verdict(now, dev_eui, best, What::Repeated { f_cnt, answered });
         self.log(now, dev_eui, LogLevel::Info, LogCode::UplinkFCntRetransmission, text);
         if !answered {

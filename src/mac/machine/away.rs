@@ -112,7 +112,7 @@ impl Mac {
         if !devices.is_reachable(winner) {
             return false;
         }
-        let own = flow.heard.iter().filter(|heard| heard.via.is_none() && !heard.elsewhere);
+        let own = flow.heard.iter().filter(|heard| heard.via.is_none());
         let receptions: Vec<Uplink> = own.map(|heard| flow.uplink_of(heard)).collect();
         for rx in receptions {
             self.hand_over(winner, &rx);
@@ -136,6 +136,7 @@ impl Mac {
     ) {
         let AcceptUplink { dev_eui, f_cnt, digest, home, .. } = *accept;
         let key = FlowKey::Data { dev_eui, epoch: accept.session_epoch, f_cnt, digest };
+        self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
         if let (Stage::Away { .. }, Body::Data(body)) = (&flow.stage, &mut flow.body) {
             body.accept.session_epoch = epoch;
@@ -154,6 +155,7 @@ impl Mac {
     pub fn handle_joined_elsewhere(&mut self, now: Now, join: &AcceptJoin) {
         let AcceptJoin { dev_eui, join_eui, dev_nonce, .. } = *join;
         let key = FlowKey::Join { dev_eui, join_eui, dev_nonce };
+        self.recent.note_logged(now, &key, join.received_at, &join.receptions);
         let Some((id, mut flow)) = self.flows.take_key(&key) else { return };
         if let Stage::Away { .. } = flow.stage {
             self.done(now, &mut flow);
@@ -186,7 +188,7 @@ impl Mac {
     fn answer_in_place(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
         // Receptions are normally sorted when the deduplication window closes. A forwarded frame
         // skips the deduplication window on this node, so its receptions have not been sorted yet.
-        flow.sort_heard();
+        self.rank_copies(now, devices, flow);
         match &flow.body {
             Body::Data(body) if body.repeat => self.answer_again(now, devices, flow),
             Body::Data(_) => self.answer(now, devices, flow),
@@ -205,8 +207,8 @@ impl Flow {
             received_at: heard.received_at,
             gateway_time: reception.gw_time,
             gps_time: reception.gps_micros.map(clock::GpsTime::from_micros),
-            frequency_hz: self.frequency_hz,
-            modulation: self.modulation,
+            frequency_hz: heard.frequency_hz,
+            modulation: heard.modulation,
             rssi_dbm: reception.known_rssi_dbm(),
             snr_ddb: reception.known_snr_ddb(),
             channel: reception.channel,

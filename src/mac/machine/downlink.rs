@@ -45,6 +45,9 @@ impl Window {
         (frequency_hz, dr): (u32, u8),
     ) -> Option<Self> {
         let max = region.max_payload(dr, false)?;
+        if !region.allows_downlink(frequency_hz, dr) {
+            return None;
+        }
         let mut eirp_dbm = region.downlink_eirp_dbm(frequency_hz);
         if sabotage::planted(Bug::TooLoud) {
             eirp_dbm = eirp_dbm.max(20);
@@ -67,7 +70,7 @@ impl Window {
 }
 
 /// Finds the receive windows after a data uplink, RX1 first. A receive window is omitted if the
-/// region's table does not define its parameters.
+/// region does not allow its frequency or its data rate.
 pub(super) fn data_windows(
     region: &Region,
     session: &DeviceSession,

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use clock::{Duration, WallTime};
 use lorawan::{DevAddr, DevEui, Downlink, GatewayEui, TxStatus, Uplink};
 
-use super::error::{LogCode, UplinkError};
+use super::error::{LogCode, UplinkError, WrongPlan};
 use super::hold::FrameName;
 use crate::{AcceptJoin, AcceptUplink, NodeId, PlanDownlink, RecordTxAck, RequestId, SessionEpoch};
 
@@ -251,6 +251,9 @@ pub enum What {
         /// Whether the node responds to the retransmission.
         answered: bool,
     },
+    /// A gateway reported a frame on a foreign frequency. The frame is processed all the same.
+    #[error("{0}")]
+    WrongPlan(WrongPlan),
     /// A gateway has accepted a downlink.
     #[error("downlink sent in RX{window}")]
     Sent {
@@ -301,6 +304,9 @@ pub enum NotSent {
     /// The regional parameters define no valid receive window for this uplink.
     #[error("the region has no window for this uplink")]
     NoWindow,
+    /// All gateways reported the uplink outside the band of the device's region.
+    #[error("its gateways work outside the band of the device's region")]
+    OutOfBand,
     /// The downlink is too long for both receive windows.
     #[error("it is too long for both windows")]
     TooLarge,
@@ -329,6 +335,7 @@ impl What {
             Self::Joined { .. } => "joined",
             Self::Refused(error) => error.reason(),
             Self::Repeated { .. } => "repeated",
+            Self::WrongPlan(_) => "wrong_plan",
             Self::Sent { .. } => "sent",
             Self::GatewayRefused { status: Some(_), .. } => "gateway_refused",
             Self::GatewayRefused { status: None, .. } => "gateway_silent",
@@ -338,6 +345,7 @@ impl What {
             Self::NotSent(NotSent::Refused) => "refused",
             Self::NotSent(NotSent::Busy) => "busy",
             Self::NotSent(NotSent::NoWindow) => "no_window",
+            Self::NotSent(NotSent::OutOfBand) => "out_of_band",
             Self::NotSent(NotSent::TooLarge) => "too_large",
             Self::NotSent(NotSent::NoNumber) => "no_number",
             Self::NotSent(NotSent::NotGranted) => "not_granted",

@@ -6,6 +6,30 @@ use lorawan::{
     DevAddr, DevEui, DevNonce, GatewayEui, JoinEui, JoinNonce, MType, Modulation, ParseError,
 };
 
+/// A gateway's report of a frame on a frequency that the device's region does not have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "gateway {gateway} reports {} MHz, outside the frequency plan {region}",
+    f64::from(*frequency_hz) / 1e6
+)]
+pub struct WrongPlan {
+    /// The gateway that reported the frame.
+    pub gateway: GatewayEui,
+    /// The reported frequency in hertz.
+    pub frequency_hz: u32,
+    /// Name of the device's region.
+    pub region: &'static str,
+}
+
+impl WrongPlan {
+    /// Returns what an operator can do about it.
+    #[must_use]
+    pub fn remedy(&self) -> String {
+        let Self { gateway, region, .. } = self;
+        format!("set gateway {gateway} to {region}, or correct the region of the device profile")
+    }
+}
+
 /// The reason why a frame was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UplinkError {
@@ -175,6 +199,30 @@ pub enum UplinkError {
         /// field in a join-accept.
         next: JoinNonce,
     },
+    /// A join-request was reported outside the region's band, where it cannot be answered.
+    #[error("join from {dev_eui}: {report}")]
+    JoinOutOfBand {
+        /// The device that sent the join-request.
+        dev_eui: DevEui,
+        /// What the gateway reported.
+        report: WrongPlan,
+    },
+    /// The frame is a delayed copy of one that the cluster has accepted.
+    #[error("copy from gateway {gateway} came {late_ms} ms late: the frame has been delivered")]
+    LateCopy {
+        /// The device that sent the frame.
+        dev_eui: DevEui,
+        /// The gateway that reported the copy.
+        gateway: GatewayEui,
+        /// Time since the first copy, in milliseconds.
+        late_ms: u64,
+    },
+    /// The gateway has sent too many bad frames with addresses that many devices share.
+    #[error("too many bad frames from this gateway: frame for {dev_addr} not checked")]
+    MicBudget {
+        /// Device address in the rejected frame.
+        dev_addr: DevAddr,
+    },
     /// This node is already handling the maximum number of frames.
     #[error("too many frames: this node already handles {frames}")]
     Overloaded {
@@ -211,8 +259,22 @@ impl UplinkError {
             Self::JoinMic { .. } => "join_mic",
             Self::DevNonceUsed { .. } => "dev_nonce_used",
             Self::JoinNonceExhausted { .. } => "join_nonce_exhausted",
+            Self::JoinOutOfBand { .. } => "join_out_of_band",
+            Self::LateCopy { .. } => "late_copy",
+            Self::MicBudget { .. } => "mic_budget",
             Self::Overloaded { .. } => "overloaded",
         }
+    }
+
+    /// Returns whether another gateway's copy of the same bytes might be accepted.
+    pub(super) const fn concerns_one_copy(&self) -> bool {
+        matches!(
+            self,
+            Self::DataRate { .. }
+                | Self::JoinOutOfBand { .. }
+                | Self::LateCopy { .. }
+                | Self::MicBudget { .. }
+        )
     }
 
     /// Returns a one-sentence suggestion for how an operator can fix this error, or `None` if there
@@ -222,7 +284,7 @@ impl UplinkError {
         Some(match self {
             Self::Crc | Self::Parse(_) | Self::Unserved { .. } | Self::Gone { .. } => return None,
             Self::UnknownGateway { gateway } => format!("tern gateway add {gateway}"),
-            Self::UnknownDevAddr { ours: false, .. } => return None,
+            Self::UnknownDevAddr { ours: false, .. } | Self::LateCopy { .. } => return None,
             Self::UnknownDevAddr { .. } => {
                 "its session is gone: let it join anew, or activate it (ABP)".into()
             }
@@ -259,6 +321,8 @@ impl UplinkError {
                 format!("if the device forgets its nonces: tern device flush-nonces {dev_eui}")
             }
             Self::JoinNonceExhausted { .. } => "give the device a new AppKey".into(),
+            Self::JoinOutOfBand { report, .. } => report.remedy(),
+            Self::MicBudget { .. } => "give each ABP device an address of its own".into(),
             Self::Overloaded { .. } => "this node is too slow for its gateways".into(),
         })
     }
@@ -283,6 +347,8 @@ impl UplinkError {
             | Self::NoRootKey { dev_eui }
             | Self::JoinMic { dev_eui }
             | Self::DevNonceUsed { dev_eui, .. }
+            | Self::JoinOutOfBand { dev_eui, .. }
+            | Self::LateCopy { dev_eui, .. }
             | Self::JoinNonceExhausted { dev_eui, .. } => Some(*dev_eui),
             Self::Crc
             | Self::Parse(_)
@@ -290,6 +356,7 @@ impl UplinkError {
             | Self::UnknownGateway { .. }
             | Self::UnknownDevAddr { .. }
             | Self::DataRate { .. }
+            | Self::MicBudget { .. }
             | Self::Overloaded { .. } => None,
         }
     }
@@ -298,7 +365,9 @@ impl UplinkError {
     #[must_use]
     pub const fn dev_addr(&self) -> Option<DevAddr> {
         match self {
-            Self::UnknownDevAddr { dev_addr, .. } | Self::Mic { dev_addr, .. } => Some(*dev_addr),
+            Self::UnknownDevAddr { dev_addr, .. }
+            | Self::Mic { dev_addr, .. }
+            | Self::MicBudget { dev_addr } => Some(*dev_addr),
             Self::Crc
             | Self::Parse(_)
             | Self::Unserved { .. }
@@ -320,6 +389,8 @@ impl UplinkError {
             | Self::JoinMic { .. }
             | Self::DevNonceUsed { .. }
             | Self::JoinNonceExhausted { .. }
+            | Self::JoinOutOfBand { .. }
+            | Self::LateCopy { .. }
             | Self::Overloaded { .. } => None,
         }
     }
@@ -337,6 +408,7 @@ impl UplinkError {
             | Self::NoRootKey { .. }
             | Self::JoinMic { .. }
             | Self::DevNonceUsed { .. }
+            | Self::JoinOutOfBand { .. }
             | Self::JoinNonceExhausted { .. } => Some(LogCode::Otaa),
             Self::Crc
             | Self::Parse(_)
@@ -354,6 +426,8 @@ impl UplinkError {
             | Self::Region { .. }
             | Self::UnknownDevEui { .. }
             | Self::DevEuiReversed { .. }
+            | Self::LateCopy { .. }
+            | Self::MicBudget { .. }
             | Self::Overloaded { .. } => None,
         }
     }

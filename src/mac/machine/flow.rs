@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clock::{Instant, WallTime};
-use lorawan::{CounterSight, DevEui, DevNonce, JoinEui, Modulation};
+use lorawan::{CounterSight, DevEui, DevNonce, JoinEui, Modulation, Region};
 use sabotage::Bug;
 
 use super::downlink::Window;
@@ -64,11 +64,15 @@ pub(super) struct Heard {
     /// The peer that forwarded the gateway's report to this node. `None` if the gateway sent its
     /// report directly to this node.
     pub(super) via: Option<NodeId>,
-    /// Whether this reception has a different channel or data rate than the frame's first
-    /// reception. If two gateways report the same frame on different channels or data rates, the
-    /// device must have transmitted the frame twice. The node calculates the RX1 settings from the
-    /// first reception, so they are wrong for a reception on any other channel or data rate.
+    /// The frequency in hertz, as the gateway reported it.
+    pub(super) frequency_hz: u32,
+    pub(super) modulation: Modulation,
+    /// Whether the channel or the data rate differs from that of the strongest copy. This reception
+    /// is then an echo on a neighbouring channel, or another transmission of the same frame.
     pub(super) elsewhere: bool,
+    /// Whether the frequency is outside the band of the device's region. Such a gateway might
+    /// stand where that band is forbidden, so it must not answer.
+    pub(super) out_of_band: bool,
 }
 
 impl Heard {
@@ -78,8 +82,8 @@ impl Heard {
     }
 
     /// Returns whether the gateway that reported this reception can respond to the device in
-    /// `window`. The RX1 settings depend on the channel and data rate of the frame's first
-    /// reception. A gateway that heard the frame on another channel or data rate therefore cannot
+    /// `window`. The RX1 settings depend on the channel and data rate of the strongest
+    /// copy. A gateway that heard the frame on another channel or data rate therefore cannot
     /// respond in RX1.
     pub(super) const fn precedes(&self, window: &Window) -> bool {
         window.number != 1 || !self.elsewhere
@@ -93,6 +97,8 @@ pub(super) struct Flow {
     /// The PHYPayload of the frame's first reception.
     pub(super) frame: Bytes,
     pub(super) heard: Vec<Heard>,
+    pub(super) region: &'static Region,
+    /// Centre of the strongest copy's channel in hertz; the first copy's until all are ranked.
     pub(super) frequency_hz: u32,
     pub(super) modulation: Modulation,
     /// Wall-clock time at which this node began to handle the frame.

@@ -366,6 +366,9 @@ impl Mac {
                     let asked = name.session_epoch;
                     self.cursors.adopt(dev_eui, asked, cursor, session_epoch, grant);
                 }
+                let (epoch, digest) = (session_epoch, name.digest);
+                let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
+                self.recent.note_logged(now, &key, accept.received_at, &accept.receptions);
                 let what = What::Late { f_cnt, f_port: accept.f_port, data: accept.data };
                 let best = accept.receptions.first().map(|heard| heard.gateway);
                 self.verdict(now, dev_eui, best, what);

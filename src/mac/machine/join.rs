@@ -191,6 +191,7 @@ impl Mac {
                 numbered: None,
                 candidates,
             });
+        self.recent.note_flow(flow);
         self.verdict(now, dev_eui, best, joined);
         self.effects.push_back(flow.accepted_after(now.instant));
         self.send_answer(now, flow, outgoing);

@@ -16,6 +16,7 @@
 mod answer;
 mod away;
 mod calendar;
+mod copies;
 mod cursors;
 mod dev_addr;
 mod downlink;
@@ -25,7 +26,9 @@ mod flow;
 mod hold;
 mod holding;
 mod join;
+mod late_copies;
 mod memory;
+mod mic_budget;
 mod paths;
 mod rest;
 mod sending;
@@ -50,7 +53,7 @@ pub use dev_addr::DevAddrPrefix;
 pub use effect::{
     CounterKind, CursorWrite, Effect, HoldWrite, LogEvent, LogLevel, NotSent, Step, Verdict, What,
 };
-pub use error::{LogCode, UplinkError};
+pub use error::{LogCode, UplinkError, WrongPlan};
 pub use hold::{FrameName, HOLD_BYTES_DEFAULT, HoldFigures};
 pub use views::{Devices, GatewayView, JoinView, SessionView};
 
@@ -60,7 +63,9 @@ use cursors::Cursors;
 use flow::{Body, Flow, Flows, Link, Stage};
 use hold::Hold;
 use holding::LATE_AFTER;
+use late_copies::RecentFrames;
 use memory::{AnswerMemory, LogLimit, LogTime, Records, Refusals};
+use mic_budget::MicBudget;
 use sending::Sendings;
 use unread::Unread;
 
@@ -139,6 +144,8 @@ pub struct Mac {
     cursors: Cursors,
     answers: AnswerMemory,
     refusals: Refusals,
+    recent: RecentFrames,
+    mic_budget: MicBudget,
     records: Records,
     log_limit: LogLimit,
     calendar: Calendar,
@@ -167,6 +174,8 @@ impl Mac {
             cursors: Cursors::default(),
             answers: AnswerMemory::default(),
             refusals: Refusals::default(),
+            recent: RecentFrames::default(),
+            mic_budget: MicBudget::default(),
             records: Records::default(),
             log_limit: LogLimit::default(),
             calendar: Calendar::default(),

@@ -114,6 +114,7 @@ pub(super) fn reachable<'a>(devices: &impl Devices, heard: &'a [Heard]) -> Vec<&
         // A downlink cannot be scheduled on a gateway that does not report its concentrator
         // timestamp (`tmst`).
         let has_path = one.reception.known_tmst().is_some()
+            && !one.out_of_band
             && devices.gateway(gateway).is_some_and(|view| view.has_path);
         if !known && has_path && gateways.len() < GATEWAYS_TRIED_MAX {
             gateways.push(one);
@@ -128,10 +129,12 @@ pub(super) fn window_slot(uplink: CounterSight, window: &Window, len: usize) -> 
     Slot::new(uplink, window.delay, lorawan::airtime(window.modulation, len, false))
 }
 
-/// Returns the reason why no gateway can send a downlink. Either all the gateways are unreachable,
-/// or no gateway reported a concentrator timestamp (`tmst`). If the gateways are unreachable, the
+/// Returns the reason why no gateway can send a downlink. If the gateways are unreachable, the
 /// error says how long ago the gateway with the strongest signal sent its last PULL_DATA.
 pub(super) fn no_path(devices: &impl Devices, heard: &[Heard]) -> NotSent {
+    if heard.iter().all(|heard| heard.out_of_band) {
+        return NotSent::OutOfBand;
+    }
     if heard.iter().all(|heard| heard.reception.known_tmst().is_none()) {
         return NotSent::NoCounter;
     }

@@ -327,6 +327,7 @@ impl Mac {
             | NotSent::Refused
             | NotSent::Busy
             | NotSent::NoWindow
+            | NotSent::OutOfBand
             | NotSent::TooLarge
             | NotSent::NotGranted
             | NotSent::NoKey => LogCode::DownlinkGateway,

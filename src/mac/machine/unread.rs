@@ -10,6 +10,7 @@ use clock::{Duration, Instant, Now, WallTime};
 use lorawan::{DataFrame, Direction, Frame, Uplink};
 
 use super::Mac;
+use super::copies::strength;
 use super::error::UplinkError;
 use super::verify::{Counters, authenticate};
 use super::views::Devices;
@@ -43,7 +44,11 @@ impl Unread {
     }
 
     fn note(&mut self, received_at: WallTime, rx: &Uplink) {
-        if self.frames.iter().any(|(_, known)| known.phy_payload == rx.phy_payload) {
+        let mut copies = self.frames.iter_mut().map(|(_, known)| known);
+        if let Some(known) = copies.find(|known| known.phy_payload == rx.phy_payload) {
+            if strength(rx.rssi_dbm, rx.snr_ddb) > strength(known.rssi_dbm, known.snr_ddb) {
+                known.clone_from(rx);
+            }
             return;
         }
         if self.frames.len() >= FRAMES_MAX {

@@ -72,13 +72,12 @@ impl Mac {
             self.be_home(now, &rx.phy_payload);
         }
         if let Some(flow) = self.flows.of_frame(&rx.phy_payload) {
-            let elsewhere = !lorawan::is_one_channel(rx.frequency_hz, flow.frequency_hz)
-                || !lorawan::same_rate(rx.modulation, flow.modulation);
-            let home = flow.hear(Heard { elsewhere, ..heard }, via);
+            let home = flow.hear(heard);
             self.pass_on(home, &rx);
             return Ok(());
         }
         if let Some(error) = self.refusals.find(now.instant, &rx.phy_payload) {
+            self.note_unread(now, &rx, &error);
             return Err(error);
         }
         let frames = self.flows.len();
@@ -90,7 +89,9 @@ impl Mac {
             tracing::trace!(gateway = %rx.gateway, reason = error.reason(), "frame refused");
             let until = now.instant + self.config.dedup;
             self.note_unread(now, &rx, error);
-            self.refusals.insert(until, rx.phy_payload, error.clone());
+            if !error.concerns_one_copy() {
+                self.refusals.insert(until, rx.phy_payload, error.clone());
+            }
             self.log_refusal(now, error);
         }
         taken
@@ -107,11 +108,10 @@ impl Mac {
         via: Option<NodeId>,
     ) -> Result<(), UplinkError> {
         let frame = Frame::parse(&rx.phy_payload)?;
-        let (key, frequency_hz, body) = match &frame {
+        let (key, region, frequency_hz, body) = match &frame {
             Frame::Data(data) if data.direction == Direction::Up => {
-                let own = &self.config.dev_addr_prefixes;
-                let spoken = authenticate(devices, own, data, rx, Counters::New)?;
-                let Spoken { dev_eui, epoch, f_cnt, digest, frequency_hz, .. } = spoken;
+                let spoken = self.verify_data(now.instant, devices, data, rx)?;
+                let Spoken { dev_eui, epoch, f_cnt, digest, region, frequency_hz, .. } = spoken;
                 let starts_anew = self.starts_anew(now, devices, &spoken, data.confirmed);
                 let mut body = self.data_body(now, data, rx, spoken);
                 body.accept.starts_anew = starts_anew;
@@ -120,19 +120,20 @@ impl Mac {
                 body.repeat |= self.hold.get(&FrameName::of(&body.accept)).is_some();
                 body.repeat &= !starts_anew;
                 let key = FlowKey::Data { dev_eui, epoch, f_cnt, digest };
-                (key, frequency_hz, Body::Data(Box::new(body)))
+                (key, region, frequency_hz, Body::Data(Box::new(body)))
             }
             Frame::JoinRequest(signed) => {
-                let (dr, frequency_hz) = verify_join(devices, signed, rx)?;
+                let (region, dr, frequency_hz) = verify_join(devices, signed, rx)
+                    .map_err(|error| self.recent.explain_join(now.instant, rx, error))?;
                 let body = JoinBody { dr, join: None, answer: Bytes::new(), rebuilt: 0 };
-                (join_key(signed), frequency_hz, Body::Join(Box::new(body)))
+                (join_key(signed), region, frequency_hz, Body::Join(Box::new(body)))
             }
             Frame::Data(_) | Frame::JoinAccept(_) | Frame::Rejoin(_) | Frame::Proprietary(_) => {
                 return Err(UplinkError::Unserved { mtype: frame.mtype() });
             }
         };
         if let Some(flow) = self.flows.of_key(&key) {
-            let home = flow.hear(heard, via);
+            let home = flow.hear(heard);
             self.pass_on(home, rx);
             return Ok(());
         }
@@ -140,6 +141,7 @@ impl Mac {
             key,
             frame: rx.phy_payload.clone(),
             heard: vec![heard],
+            region,
             frequency_hz,
             modulation: rx.modulation,
             received_wall: now.wall,
@@ -152,6 +154,24 @@ impl Mac {
         self.begin(now, devices, &mut flow, rx, via);
         self.flows.open(flow);
         Ok(())
+    }
+
+    /// Finds the session of a data frame, and refuses a late copy of an earlier frame.
+    fn verify_data(
+        &mut self,
+        now: Instant,
+        devices: &impl Devices,
+        frame: &lorawan::DataFrame<'_>,
+        rx: &Uplink,
+    ) -> Result<Spoken, UplinkError> {
+        let dev_addr = frame.dev_addr;
+        self.mic_budget.check(now, rx.gateway, dev_addr)?;
+        let own = &self.config.dev_addr_prefixes;
+        let verified = authenticate(devices, own, frame, rx, Counters::New);
+        if verified.is_err() {
+            self.mic_budget.spend(rx.gateway, dev_addr, devices.sessions(dev_addr).len());
+        }
+        self.recent.check_data(now, frame, rx, verified)
     }
 
     /// Returns whether the device seems to have restarted. If an identical frame arrives too late
@@ -188,8 +208,16 @@ impl Mac {
             crc_ok: rx.crc == CrcStatus::Ok,
             untold: Untold::of(rx),
         };
-        let (received_at, context) = (rx.received_at, rx.context.clone());
-        Heard { reception, received_at, context, via, elsewhere: false }
+        Heard {
+            reception,
+            received_at: rx.received_at,
+            context: rx.context.clone(),
+            via,
+            frequency_hz: rx.frequency_hz,
+            modulation: rx.modulation,
+            elsewhere: false,
+            out_of_band: false,
+        }
     }
 
     /// Builds the proposal that asks the cluster to accept the frame. Some fields of the proposal
@@ -233,7 +261,7 @@ impl Mac {
     /// cluster. If the frame is a retransmission of an accepted uplink, the node resends its
     /// response.
     pub(super) fn close_window(&mut self, now: Now, devices: &impl Devices, flow: &mut Flow) {
-        flow.sort_heard();
+        self.rank_copies(now, devices, flow);
         match &mut flow.body {
             Body::Join(_) => self.propose_join(now, devices, flow, None),
             Body::Data(body) if body.repeat => self.answer_again(now, devices, flow),
@@ -364,6 +392,7 @@ impl Mac {
             },
             Body::Join(_) => return,
         };
+        self.recent.note_flow(flow);
         let best = flow.heard.first().map(|heard| heard.reception.gateway);
         let dev_eui = flow.key.dev_eui();
         self.verdict(now, dev_eui, best, what);
@@ -388,48 +417,12 @@ impl Mac {
 }
 
 impl Flow {
-    /// Adds a reception to a frame whose deduplication window is open. Duplicates of the same
-    /// reception are ignored.
-    ///
-    /// * Returns the node responsible for the device, if the caller must forward the reception to
-    ///   that node.
-    fn hear(&mut self, heard: Heard, via: Option<NodeId>) -> Option<NodeId> {
-        let same = |other: &Heard| {
-            (other.reception.gateway, other.reception.antenna, other.reception.tmst)
-                == (heard.reception.gateway, heard.reception.antenna, heard.reception.tmst)
-        };
-        let (open, home) = match self.stage {
-            Stage::Away { home } | Stage::Watching { home } => (true, Some(home)),
-            Stage::Collecting => (true, None),
-            Stage::Deciding { .. }
-            | Stage::Keeping { .. }
-            | Stage::Waiting
-            | Stage::Planning { .. }
-            | Stage::Sending
-            | Stage::Done => (false, None),
-        };
-        if open && self.heard.len() < RECEPTIONS_MAX && !self.heard.iter().any(same) {
-            self.heard.push(heard);
-        }
-        home.filter(|_| via.is_none())
-    }
-
     /// Reports the latency from the frame's earliest reception to its acceptance. `now` is the time
     /// of acceptance.
     pub(super) fn accepted_after(&self, now: Instant) -> Effect {
         let first = self.heard.iter().map(|heard| heard.received_at).min();
         let after = first.map_or(Duration::ZERO, |first| now.since(first));
         Effect::Reached { step: Step::Accepted, after }
-    }
-
-    /// Sorts the receptions of a frame by SNR and then by signal strength, best first.
-    pub(super) fn sort_heard(&mut self) {
-        self.heard.sort_by_key(|heard| {
-            let Reception { gateway, antenna, .. } = heard.reception;
-            // A missing signal value counts as the weakest signal.
-            let signal = (heard.reception.known_snr_ddb(), heard.reception.known_rssi_dbm());
-            (core::cmp::Reverse(signal), gateway, antenna)
-        });
     }
 
     /// Waits for the cluster to accept or reject the frame, with `until` as the deadline. A reply

@@ -9,7 +9,7 @@ use lorawan::{DataFrame, DevEui, Direction, MicContext, Region, Signed, Uplink, 
 use sabotage::Bug;
 
 use super::dev_addr::DevAddrPrefix;
-use super::error::UplinkError;
+use super::error::{UplinkError, WrongPlan};
 use super::views::{Devices, JoinView, SessionView};
 use crate::transition::{FCntVerdict, classify};
 use crate::{Digest, SessionEpoch};
@@ -21,6 +21,7 @@ pub(super) struct Spoken {
     pub(super) epoch: SessionEpoch,
     pub(super) f_cnt: u32,
     pub(super) digest: Digest,
+    pub(super) region: &'static Region,
     pub(super) dr: u8,
     /// Centre of the uplink channel, in hertz.
     pub(super) frequency_hz: u32,
@@ -28,6 +29,8 @@ pub(super) struct Spoken {
     pub(super) repeat: bool,
     /// Whether the device seems to have restarted its frame counter.
     pub(super) resets: bool,
+    /// Whether the device is allowed to restart its frame counter.
+    pub(super) may_reset: bool,
     /// Application payload, decrypted if this node has the AppSKey.
     pub(super) data: Bytes,
     /// Decrypted MAC commands of the frame.
@@ -155,7 +158,11 @@ fn judge(
         }
     };
     let region = region_of(dev_eui, view.profile)?;
-    let dr = dr_of(region, rx)?;
+    let dr = match dr_of(region, rx) {
+        // A gateway with a foreign plan also has foreign data rates. The reading still counts.
+        Err(_) if !region.is_uplink_frequency(rx.frequency_hz) => session.dr,
+        known => known?,
+    };
     let epoch = session.epoch;
     let extra =
         session.extra_channels.iter().map(|(index, channel)| (*index, channel.frequency_hz));
@@ -165,10 +172,12 @@ fn judge(
         epoch,
         f_cnt,
         digest,
+        region,
         dr,
         frequency_hz,
         repeat,
         resets,
+        may_reset: view.skip_f_cnt_check,
         data,
         mac_commands,
     })
@@ -192,12 +201,13 @@ fn dr_of(region: &Region, rx: &Uplink) -> Result<u8, UplinkError> {
 /// Checks a join-request's device, key, MIC and nonce before the node proposes the activation to
 /// the cluster.
 ///
-/// * Returns the data rate index of the join-request, and the centre of its channel in hertz.
+/// * Returns the device's region, the data rate index of the join-request, and the centre of its
+///   channel in hertz.
 pub(super) fn verify_join(
     devices: &impl Devices,
     signed: &Signed<'_, lorawan::JoinRequest>,
     rx: &Uplink,
-) -> Result<(u8, u32), UplinkError> {
+) -> Result<(&'static Region, u8, u32), UplinkError> {
     let lorawan::JoinRequest { join_eui, dev_eui, dev_nonce } = signed.fields;
     let Some(view) = devices.join(dev_eui) else {
         let registered = dev_eui.reversed();
@@ -225,7 +235,12 @@ pub(super) fn verify_join(
         return Err(UplinkError::DevNonceUsed { dev_eui, dev_nonce });
     }
     let region = region_of(dev_eui, profile)?;
-    Ok((dr_of(region, rx)?, region.channel_centre(rx.frequency_hz, [])))
+    if !region.is_in_band(rx.frequency_hz) {
+        let (gateway, frequency_hz) = (rx.gateway, rx.frequency_hz);
+        let report = WrongPlan { gateway, frequency_hz, region: region.name };
+        return Err(UplinkError::JoinOutOfBand { dev_eui, report });
+    }
+    Ok((region, dr_of(region, rx)?, region.channel_centre(rx.frequency_hz, [])))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::world::{GATEWAY, SECOND, World, confirmed_up, plain_up};
 use crate::{NodeId, Untold};
 
 /// Returns a sample confirmed uplink as received by `gateway`, with all metadata fields filled in.
-fn reception(world: &World, gateway: lorawan::GatewayEui) -> Uplink {
+pub(super) fn reception(world: &World, gateway: lorawan::GatewayEui) -> Uplink {
     let mut probe = World::new("EU868");
     probe.state.home = Some(NodeId(2));
     probe.state.within_reach.insert(NodeId(2));

@@ -23,7 +23,7 @@ fn request_of(dev_eui: DevEui, nonce: u16, key: &Key) -> Bytes {
     request.encode(&Aes::new(key)).into()
 }
 
-fn request(nonce: u16) -> Bytes {
+pub(super) fn request(nonce: u16) -> Bytes {
     request_of(DEV_EUI, nonce, &root())
 }
 

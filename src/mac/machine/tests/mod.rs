@@ -3,8 +3,10 @@
 //! mock Raft log, which updates device sessions with the same functions that production code uses.
 
 mod away;
+mod band;
 mod cases;
 mod chaos;
+mod copies;
 mod cut_off;
 mod downlinks;
 mod hearings;

@@ -56,7 +56,7 @@ fn acceptance_and_answer_are_timed_from_the_copies_of_the_frame() {
 }
 
 #[test]
-fn a_repetition_beside_a_late_copy_of_another_channel_is_answered_in_its_second_window() {
+fn a_repetition_beside_a_late_copy_of_another_channel_is_answered_on_its_own_channel() {
     let mut world = World::new("EU868");
     world.state.gateways.insert(SECOND, true);
     let frame = confirmed_up(10);
@@ -67,7 +67,7 @@ fn a_repetition_beside_a_late_copy_of_another_channel_is_answered_in_its_second_
     world.run_to(5_000);
     let sent: Vec<_> =
         world.seen.sent.iter().map(|(_, one)| (one.gateway, one.frequency_hz)).collect();
-    assert_eq!(sent, [(SECOND, 869_525_000)]);
+    assert_eq!(sent, [(SECOND, 868_100_000)]);
 }
 
 #[test]
