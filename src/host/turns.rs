@@ -24,6 +24,9 @@ use crate::world::World;
 /// Maximum number of network inputs that the event loop handles per iteration. Inputs from
 /// background tasks are counted separately, and are also limited to this many per iteration.
 const INPUTS_PER_TURN: usize = 256;
+/// Time budget for network inputs in one iteration. One datagram can hold 255 frames, so their
+/// number alone would not keep a flood from delaying the answers that are due.
+const EVENTS_TIME: Duration = Duration::from_millis(10);
 /// Maximum number of API calls that the event loop handles per iteration.
 const CALLS_PER_TURN: usize = 16;
 /// Total time budget for API calls in one iteration of the event loop. An API call that has started
@@ -171,9 +174,13 @@ impl<W: World> NodeLoop<W> {
     /// Handles at most `INPUTS_PER_TURN` inputs from the network. Inputs that arrive together are
     /// proposed to Raft and written to disk as one batch.
     fn take_events(&mut self) {
+        let begun = self.world.now().instant;
         for _ in 0..INPUTS_PER_TURN {
             let Ok(event) = self.events.try_recv() else { break };
             self.handle_event(event);
+            if self.world.now().instant.since(begun) >= EVENTS_TIME {
+                break;
+            }
         }
     }
 
