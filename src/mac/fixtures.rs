@@ -54,6 +54,7 @@ pub(crate) fn profile(region: &str) -> MacProfile {
         extra_channels_hz: Vec::new(),
         status_requests_per_day: 0,
         confirmed_timeout_s: 0,
+        abp_rx1_delay_s: None,
     }
 }
 

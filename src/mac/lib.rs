@@ -51,7 +51,7 @@ pub use region::EXTRA_CHANNELS_MAX;
 pub use sealed::Sealed;
 pub use session::{
     ChannelSet, DeviceSession, Digest, DownlinkCounter, ExtraChannel, Gap, Grant, MacVersion,
-    NodeId, PendingRequest, SessionEpoch, SessionKeys, Traffic, UplinkCounter,
+    NodeId, PendingRequest, RxWindows, SessionEpoch, SessionKeys, Traffic, UplinkCounter,
 };
 pub use version::ParseVersionError;
 

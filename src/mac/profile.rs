@@ -45,4 +45,8 @@ pub struct MacProfile {
     /// acknowledge the downlink in its very next uplink.
     #[n(10)]
     pub confirmed_timeout_s: u32,
+    /// The RECEIVE_DELAY1 with which ABP devices start, in seconds; `None` if it is `rx1_delay_s`.
+    /// Set only from feature level 10 on.
+    #[n(11)]
+    pub abp_rx1_delay_s: Option<u8>,
 }

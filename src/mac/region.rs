@@ -2,7 +2,7 @@
 
 use lorawan::{Region, UnknownRegion};
 
-use crate::{ChannelSet, ExtraChannel, MacProfile};
+use crate::{ChannelSet, ExtraChannel, MacProfile, RxWindows};
 
 /// Maximum number of channels that a profile can add, because a CFList holds no more frequencies.
 pub const EXTRA_CHANNELS_MAX: usize = lorawan::CF_LIST_FREQUENCIES;
@@ -13,6 +13,29 @@ impl MacProfile {
     /// * Errors: [`UnknownRegion`], when this version of Tern does not know the region.
     pub fn region_table(&self) -> Result<&'static Region, UnknownRegion> {
         Region::from_name(&self.region)
+    }
+
+    /// The receive windows that devices with this profile shall use.
+    #[must_use]
+    pub fn windows(&self, region: &Region) -> RxWindows {
+        RxWindows {
+            rx1_delay_s: self.rx1_delay_s.clamp(1, 15),
+            rx1_dr_offset: self.rx1_dr_offset,
+            rx2_dr: self.rx2_dr.unwrap_or(region.rx2_dr),
+            rx2_frequency_hz: self.rx2_frequency_hz.unwrap_or(region.rx2_frequency_hz),
+        }
+    }
+
+    /// The receive windows of a device that is activated without a join, before any MAC command. A
+    /// profile for OTAA says nothing about them, so the region's defaults apply.
+    #[must_use]
+    pub fn boot_windows(&self, region: &Region) -> RxWindows {
+        if self.supports_otaa {
+            let Region { rx2_dr, rx2_frequency_hz, .. } = *region;
+            return RxWindows { rx1_delay_s: 1, rx1_dr_offset: 0, rx2_dr, rx2_frequency_hz };
+        }
+        let windows = self.windows(region);
+        RxWindows { rx1_delay_s: self.abp_rx1_delay_s.unwrap_or(windows.rx1_delay_s), ..windows }
     }
 }
 

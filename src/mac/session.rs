@@ -215,6 +215,23 @@ pub struct ChannelSet {
     pub words: [u64; 2],
 }
 
+/// The settings of a device's two receive windows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RxWindows {
+    /// RECEIVE_DELAY1 in seconds, 1..=15.
+    #[n(0)]
+    pub rx1_delay_s: u8,
+    /// Data rate offset of RX1.
+    #[n(1)]
+    pub rx1_dr_offset: u8,
+    /// Data rate index of RX2.
+    #[n(2)]
+    pub rx2_dr: u8,
+    /// Frequency of RX2 in hertz.
+    #[n(3)]
+    pub rx2_frequency_hz: u32,
+}
+
 /// A MAC request that the device has not answered yet.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PendingRequest {
@@ -312,4 +329,17 @@ pub struct DeviceSession {
     /// are no gaps. See [`crate::transition::note_gap`].
     #[n(23)]
     pub gaps: Option<Vec<Gap>>,
+    /// The receive windows of an ABP device after a restart; `None` if no MAC command has moved
+    /// them. Set only from feature level 10 on.
+    #[n(24)]
+    pub boot_windows: Option<RxWindows>,
+}
+
+impl DeviceSession {
+    /// The receive windows in which the device listens now.
+    #[must_use]
+    pub const fn windows(&self) -> RxWindows {
+        let Self { rx1_delay_s, rx1_dr_offset, rx2_dr, rx2_frequency_hz, .. } = *self;
+        RxWindows { rx1_delay_s, rx1_dr_offset, rx2_dr, rx2_frequency_hz }
+    }
 }

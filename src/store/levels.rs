@@ -23,6 +23,7 @@ const FEATURES: &[(u32, &str)] = &[
     (RETURN_LEVEL, "cluster.autoclean, `tern cluster set`, and longer queues of MQTT sessions"),
     (BROKER_LEVEL, "MQTT rules, imported passwords, shared subscriptions and stored wills"),
     (DISSOLVE_LEVEL, "joining another cluster that discovery finds, while this one is empty"),
+    (crate::limits::ABP_RESTART_LEVEL, "the receive windows of an ABP device that restarts"),
 ];
 
 /// Returns the features that stay disabled until the cluster is upgraded beyond feature level

@@ -81,6 +81,9 @@ pub const BROKER_LEVEL: u32 = 8;
 /// From this feature level on, an unused cluster can dissolve so that its nodes can join another
 /// cluster. A cluster is unused if it holds no user data.
 pub const DISSOLVE_LEVEL: u32 = 9;
+/// From this feature level on, an ABP device that restarts gets back the MAC state with which it
+/// began. Sessions and profiles can then store the receive windows for that case.
+pub const ABP_RESTART_LEVEL: u32 = 10;
 /// Maximum number of MQTT will messages that the cluster stores.
 pub const WILLS_MAX: usize = 50_000;
 /// Maximum total size of the stored MQTT will messages, in bytes.

@@ -93,6 +93,7 @@ fn without_negotiation(session: &DeviceSession) -> DeviceSession {
         rejected: BTreeMap::new(),
         status_requested_at: None,
         gaps: None,
+        boot_windows: None,
         ..session.clone()
     }
 }

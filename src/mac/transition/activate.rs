@@ -154,5 +154,6 @@ fn blank(
         traffic: None,
         item_for: None,
         gaps: None,
+        boot_windows: None,
     }
 }

@@ -19,6 +19,7 @@ mod gaps;
 mod grant;
 mod plan;
 mod requests;
+mod restart;
 mod uplink;
 
 #[cfg(test)]
@@ -34,6 +35,7 @@ pub use confirm::{Confirmation, ItemFate, confirm, record_tx_ack};
 pub use gaps::{fill_gap, note_gap};
 pub use grant::{grant_for, raise_next, void_grants};
 pub use plan::{DiscardReason, ItemState, Plan, QueueItem, hand_out, plan};
+pub use restart::{follow_restart, is_overtaken};
 pub(crate) use uplink::CONFIRMED_REPEATS;
 pub use uplink::{
     FCntVerdict, accept_uplink, classify, forget_last, is_past_repeats, note_lost_channels,

@@ -31,6 +31,7 @@ mod ops_profile;
 mod ops_queue;
 mod ops_session;
 mod question;
+mod rx_windows;
 mod scan;
 mod search;
 #[cfg(test)]

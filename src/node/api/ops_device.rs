@@ -249,7 +249,7 @@ impl<'a> Desk<'a> {
             f_cnt_up: given.f_cnt_up,
             n_f_cnt_down: given.n_f_cnt_down,
             a_f_cnt_down: given.a_f_cnt_down,
-            rx1_delay_s: abp.then_some(mac.rx1_delay_s),
+            rx1_delay_s: abp.then_some(mac.abp_rx1_delay_s.unwrap_or(mac.rx1_delay_s)),
             rx1_dr_offset: abp.then_some(mac.rx1_dr_offset),
             rx2_dr: mac.rx2_dr.filter(|_| abp),
             rx2_frequency_hz: mac.rx2_frequency_hz.filter(|_| abp),

@@ -119,6 +119,7 @@ impl Desk<'_> {
             "" => None,
             text => Some(parse_channels(text, region)?),
         };
+        let windows = super::rx_windows::imported(given, profile, region)?;
         let holder = self.view.state.device(new.dev_eui).unwrap_or(new);
         let activation = AbpActivation {
             dev_addr: parse_dev_addr(&given.dev_addr)?,
@@ -127,15 +128,19 @@ impl Desk<'_> {
             f_cnt_up: given.f_cnt_up,
             n_f_cnt_down: given.n_f_cnt_down,
             a_f_cnt_down: given.a_f_cnt_down,
-            rx1_delay_s: given.rx1_delay,
-            rx1_dr_offset: given.rx1_dr_offset,
-            rx2_dr: given.rx2_dr,
-            rx2_frequency_hz: given.rx2_frequency,
+            rx1_delay_s: Some(windows.rx1_delay_s),
+            rx1_dr_offset: Some(windows.rx1_dr_offset),
+            rx2_dr: Some(windows.rx2_dr),
+            rx2_frequency_hz: Some(windows.rx2_frequency_hz),
             channels,
         };
         let mut session = activated(activation, profile)?;
         let has_keys = joins || holder.keys.is_some();
         session.abp = given.abp.unwrap_or(!has_keys);
+        if session.abp && self.view.state.feature_level() >= store::limits::ABP_RESTART_LEVEL {
+            let boot = profile.boot_windows(region);
+            session.boot_windows = (boot != session.windows()).then_some(boot);
+        }
         session.dr = given.dr;
         session.tx_power = given.tx_power;
         session.nb_trans = given.nb_trans.max(1);
@@ -206,6 +211,7 @@ impl Desk<'_> {
         verdict.dev_eui.clone_from(&given.device.dev_eui);
         let dev_eui: DevEui = parse_eui("devEui", &given.device.dev_eui)?;
         verdict.dev_eui = dev_eui.to_string();
+        verdict.notes.extend(given.session.as_ref().and_then(super::rx_windows::note));
         if given.session.is_some() || !given.queue.is_empty() {
             self.need_admin()?;
         }

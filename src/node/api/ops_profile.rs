@@ -5,6 +5,7 @@
 use clock::WallTime;
 use lorawan::Region;
 use mac::{ChannelSet, MacProfile, MacVersion};
+use store::limits::ABP_RESTART_LEVEL;
 use store::model::{DeviceProfile, KeptSettings};
 use store::{Command, Id, Put};
 
@@ -12,6 +13,7 @@ use super::desk::{Answer, Desk, check_text, checked_name, denied, holds, page};
 use super::error::ApiError;
 use super::operation::Outcome;
 use super::ops_people::created;
+use super::rx_windows;
 use super::wire::{self, List, ListQuery};
 
 /// The revisions of the LoRaWAN Regional Parameters, as named in ChirpStack's API.
@@ -178,11 +180,15 @@ impl Desk<'_> {
         let rx2_frequency_hz = (abp && one.abp_rx2_freq != 0).then_some(one.abp_rx2_freq);
         let rx2_dr = match rx2_frequency_hz {
             _ if abp && one.abp_rx2_dr != 0 => Some(small("abpRx2Dr", one.abp_rx2_dr, 15)?),
-            Some(_) => Some(0),
+            Some(_) => Some(0).filter(|dr| rx_windows::is_downlink_dr(region, *dr)),
             None => None,
         };
+        let boots_apart = abp
+            && ![0, delay].contains(&one.abp_rx1_delay)
+            && self.view.state.feature_level() >= ABP_RESTART_LEVEL;
+        let boot_delay_s = boots_apart.then(|| small("abpRx1Delay", one.abp_rx1_delay, 15));
         let offset = if abp { one.abp_rx1_dr_offset } else { 0 };
-        Ok(MacProfile {
+        let mac = MacProfile {
             region: region.name.to_owned(),
             mac_version,
             supports_otaa: one.supports_otaa,
@@ -194,7 +200,10 @@ impl Desk<'_> {
             extra_channels_hz: extra_channels_of_wire(one, region)?,
             status_requests_per_day: one.device_status_req_interval,
             confirmed_timeout_s: one.confirmed_timeout,
-        })
+            abp_rx1_delay_s: boot_delay_s.transpose()?,
+        };
+        rx_windows::check(mac.windows(region), region, rx_windows::PROFILE_FIELDS)?;
+        Ok(mac)
     }
 
     /// Returns the uplink channels of a device profile. The channels come from the profile's
@@ -316,9 +325,8 @@ fn extra_channels_of_wire(
         return Err(ApiError::invalid("extraChannels", "at most five"));
     }
     for frequency_hz in &one.extra_channels {
-        let band = region.sub_bands.iter();
-        let mut band = band.filter(|band| (band.from_hz..=band.to_hz).contains(frequency_hz));
-        if frequency_hz % 100 != 0 || band.next().is_none() {
+        // RX1 uses the uplink's frequency.
+        if frequency_hz % 100 != 0 || !region.allows_downlink(*frequency_hz, region.adr_max_dr) {
             let why = format!("{frequency_hz} Hz is no channel of {}", region.name);
             return Err(ApiError::invalid("extraChannels", why));
         }
@@ -375,7 +383,7 @@ fn profile_to_wire(one: &DeviceProfile) -> wire::DeviceProfile {
         uplink_interval: one.uplink_interval_s,
         device_status_req_interval: mac.status_requests_per_day,
         supports_otaa: mac.supports_otaa,
-        abp_rx1_delay: if abp { mac.rx1_delay_s.into() } else { 0 },
+        abp_rx1_delay: if abp { mac.abp_rx1_delay_s.unwrap_or(mac.rx1_delay_s).into() } else { 0 },
         abp_rx1_dr_offset: if abp { mac.rx1_dr_offset.into() } else { 0 },
         abp_rx2_dr: if abp { mac.rx2_dr.unwrap_or(0).into() } else { 0 },
         abp_rx2_freq: if abp { mac.rx2_frequency_hz.unwrap_or(0) } else { 0 },

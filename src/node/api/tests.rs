@@ -18,6 +18,7 @@ mod devices;
 mod feeds;
 mod import;
 mod roles;
+mod rx_windows;
 
 /// A mock node that has received messages from exactly one gateway.
 struct Quiet {

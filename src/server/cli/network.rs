@@ -290,6 +290,9 @@ pub(super) struct ProfileArgs {
     /// RECEIVE_DELAY1 in seconds.
     #[arg(long, value_name = "SECONDS")]
     rx1_delay: Option<u32>,
+    /// The RECEIVE_DELAY1 with which ABP devices start, if it differs from --rx1-delay.
+    #[arg(long, value_name = "SECONDS")]
+    abp_rx1_delay: Option<u32>,
     /// How many times per day the server asks a device for its battery level and link margin.
     #[arg(long, value_name = "A_DAY")]
     status_requests: Option<u32>,
@@ -301,6 +304,8 @@ pub(super) struct ProfileArgs {
 
 impl ProfileArgs {
     fn add_to(&self, object: &mut Value) {
+        // The two delays change together, until somebody sets them apart.
+        let together = self.rx1_delay.filter(|_| object["abpRx1Delay"] == object["rx1Delay"]);
         set(
             object,
             &[
@@ -308,6 +313,7 @@ impl ProfileArgs {
                 ("macVersion", text(self.mac_version.as_ref())),
                 ("channels", text(self.channels.as_ref())),
                 ("rx1Delay", self.rx1_delay.map(|delay| json!(delay))),
+                ("abpRx1Delay", self.abp_rx1_delay.or(together).map(|delay| json!(delay))),
                 ("deviceStatusReqInterval", self.status_requests.map(|count| json!(count))),
                 ("description", text(self.description.as_ref())),
             ],

@@ -19,7 +19,7 @@ use super::device::end_flights;
 use super::downlink::item_view;
 use super::rows::Rows;
 use super::{Applied, Change, late};
-use crate::limits::RETURN_LEVEL;
+use crate::limits::{ABP_RESTART_LEVEL, RETURN_LEVEL};
 use crate::model::{
     Device, DeviceProfile, DeviceStatus, EarlierReplies, EndedSession, ItemState, Location, Moment,
     QueueItem, Tags,
@@ -85,6 +85,7 @@ impl State {
             ticks: self.frame_ticks(),
             moment: self.moment().filter(|_| !sabotage::planted(Bug::GapsForgotten)),
             is_generous: self.core.feature_level >= RETURN_LEVEL,
+            follows_restarts: self.core.feature_level >= ABP_RESTART_LEVEL,
         };
         let decided = self.change_device(uplink.dev_eui, |device| {
             let (reply, accepted) = decide(device, &profile, uplink, &time);
@@ -190,6 +191,8 @@ struct FrameTime {
     /// session's first batch of downlink frame counters goes to a node whose gateways can hear the
     /// device.
     is_generous: bool,
+    /// True from [`ABP_RESTART_LEVEL`] on.
+    follows_restarts: bool,
 }
 
 /// Accepts or rejects a data uplink, and updates the device's state if the uplink is accepted.
@@ -218,7 +221,7 @@ fn accept(
     uplink: &AcceptUplink,
     time: &FrameTime,
 ) -> (UplinkReply, Option<Accepted>) {
-    let FrameTime { now, ticks, moment, is_generous } = *time;
+    let FrameTime { now, ticks, moment, is_generous, .. } = *time;
     let spoke = |session: &mac::DeviceSession| session.epoch == uplink.session_epoch;
     let is_current = device.session.as_ref().is_some_and(spoke);
     let activates = !is_current && device.pending_session.as_ref().is_some_and(spoke);
@@ -229,6 +232,7 @@ fn accept(
     let skip = device.skip_f_cnt_check;
     let before = moment.filter(|_| skip).map(|moment| EndedSession::of(session, moment));
     let was_scarce = is_scarce(session);
+    let is_overtaken = transition::is_overtaken(session, uplink.f_cnt);
     if let Some(ticks) = ticks {
         transition::forget_last(session, skip, uplink, now, ticks);
     }
@@ -248,6 +252,9 @@ fn accept(
     }
     if ticks.is_some() {
         transition::note_lost_channels(session, &profile.mac, uplink, was_reset);
+    }
+    if time.follows_restarts {
+        transition::follow_restart(session, &profile.mac, was_reset && !is_overtaken);
     }
     let session_epoch = session.epoch;
     let became_scarce = !was_scarce && is_scarce(session);
@@ -279,15 +286,13 @@ fn accept(
     if was_reset {
         device.remember_ended(before, moment);
     }
-    let session_changed = activates || was_reset;
-    let status = outcome.status;
     let accepted = Accepted {
         session_epoch,
         dev_addr,
-        status,
+        status: outcome.status,
         settled,
         queue_changed,
-        session_changed,
+        session_changed: activates || was_reset,
         became_scarce,
     };
     (UplinkReply::Accepted { session_epoch, grant }, Some(accepted))

@@ -1,6 +1,7 @@
 //! Tests the state machine through its public interface. The tests apply log entries and check the
 //! output: replies, rows for the event log, and change notifications.
 
+mod abp_restart;
 mod client_bounds;
 mod clients;
 mod codec;
@@ -239,6 +240,7 @@ fn mac_profile() -> MacProfile {
         extra_channels_hz: vec![],
         status_requests_per_day: 0,
         confirmed_timeout_s: 0,
+        abp_rx1_delay_s: None,
     }
 }
 

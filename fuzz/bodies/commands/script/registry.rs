@@ -291,5 +291,6 @@ pub(super) fn mac_profile(kind: u8) -> MacProfile {
         extra_channels_hz: vec![],
         status_requests_per_day: if bit(kind, 6) { 24 } else { 0 },
         confirmed_timeout_s: if bit(kind, 5) { 10 } else { 0 },
+        abp_rx1_delay_s: None,
     }
 }

@@ -64,7 +64,8 @@ pub struct DeviceProfile {
     /// Whether the device supports class C. The server rejects `true`, because class C is not
     /// supported yet.
     pub supports_class_c: bool,
-    /// RECEIVE_DELAY1 of an ABP device, in seconds. The value 0 is treated as 1.
+    /// The RECEIVE_DELAY1 with which an ABP device starts, in seconds. The server then moves it to
+    /// `rx1Delay`. With the value 0, the device starts with `rx1Delay`.
     pub abp_rx1_delay: u32,
     /// RX1 data rate offset of an ABP device.
     pub abp_rx1_dr_offset: u32,

@@ -31,6 +31,7 @@ fn profile() -> MacProfile {
         extra_channels_hz: vec![],
         status_requests_per_day: 0,
         confirmed_timeout_s: 0,
+        abp_rx1_delay_s: None,
     }
 }
 

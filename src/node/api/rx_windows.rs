@@ -1,0 +1,68 @@
+//! The receive windows of profiles and imported sessions: their defaults, and what a region allows.
+
+use lorawan::Region;
+use mac::{MacProfile, RxWindows};
+
+use super::error::ApiError;
+use super::wire::ImportedSession;
+
+/// Names of the fields for RX1 delay, RX1 data rate offset, RX2 data rate and RX2 frequency.
+type Fields = [&'static str; 4];
+pub(super) const PROFILE_FIELDS: Fields = ["rx1Delay", "abpRx1DrOffset", "abpRx2Dr", "abpRx2Freq"];
+const SESSION_FIELDS: Fields =
+    ["session.rx1Delay", "session.rx1DrOffset", "session.rx2Dr", "session.rx2Frequency"];
+
+/// Refuses receive windows in which no gateway of the region may send.
+pub(super) fn check(windows: RxWindows, region: &Region, fields: Fields) -> Result<(), ApiError> {
+    let RxWindows { rx1_delay_s, rx1_dr_offset, rx2_dr, rx2_frequency_hz } = windows;
+    let ([delay, offset, dr, frequency], name) = (fields, region.name);
+    let (field, why) = if rx1_delay_s > 15 {
+        (delay, format!("at most 15, not {rx1_delay_s}"))
+    } else if region.rx1_dr(0, rx1_dr_offset, false).is_none() {
+        (offset, format!("{name} has no RX1 data rate offset {rx1_dr_offset}"))
+    } else if !is_downlink_dr(region, rx2_dr) {
+        (dr, format!("DR{rx2_dr} is no data rate for downlinks in {name}"))
+    } else if !region.allows_downlink(rx2_frequency_hz, rx2_dr) {
+        (frequency, format!("{name} allows no downlink at {rx2_frequency_hz} Hz"))
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::invalid(field, why))
+}
+
+pub(super) fn is_downlink_dr(region: &Region, dr: u8) -> bool {
+    region.data_rate(dr).is_some_and(|rate| rate.down)
+}
+
+/// Returns the windows of an imported session. What the import lacks comes from the profile, on
+/// the assumption that the other server has given the device the same settings.
+pub(super) fn imported(
+    given: &ImportedSession,
+    profile: &MacProfile,
+    region: &Region,
+) -> Result<RxWindows, ApiError> {
+    let is_new_abp = !profile.supports_otaa && !has_sent(given);
+    let usual = if is_new_abp { profile.boot_windows(region) } else { profile.windows(region) };
+    let windows = RxWindows {
+        rx1_delay_s: given.rx1_delay.unwrap_or(usual.rx1_delay_s),
+        rx1_dr_offset: given.rx1_dr_offset.unwrap_or(usual.rx1_dr_offset),
+        rx2_dr: given.rx2_dr.unwrap_or(usual.rx2_dr),
+        // Some servers write 0 for the region's default.
+        rx2_frequency_hz: given
+            .rx2_frequency
+            .filter(|hz| *hz != 0)
+            .unwrap_or(usual.rx2_frequency_hz),
+    };
+    check(windows, region, SESSION_FIELDS)?;
+    Ok(windows)
+}
+
+/// Returns a note for the import's report if the delay of a device in use has to be assumed.
+pub(super) fn note(given: &ImportedSession) -> Option<String> {
+    let text = "receive windows are not in the file: the device profile's RX1 delay is assumed";
+    (has_sent(given) && given.rx1_delay.is_none()).then(|| text.to_owned())
+}
+
+const fn has_sent(given: &ImportedSession) -> bool {
+    given.f_cnt_up > 0 || given.n_f_cnt_down > 0
+}
