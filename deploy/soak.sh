@@ -77,6 +77,7 @@ with_released() { # name tests
 step released build_released
 with_released released-again released::
 with_released cluster-upgrade cluster::upgrade::
+step broker-limits cargo test --locked -p node --lib the_default_limits -- --ignored
 step installed deploy/installed.sh
 step first-starts env TERN_ROUNDS=50 cargo test --locked -p tests --test main -- \
   first_starts two_seeds_race etcd_v

@@ -22,6 +22,7 @@ mod hostile;
 mod import;
 mod kill;
 mod manual;
+mod mqtt_limits;
 mod operator;
 mod page;
 mod person;

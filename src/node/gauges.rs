@@ -73,7 +73,7 @@ impl NodeFacts<'_> {
             gauge(
                 "tern_mqtt_sessions",
                 "Persistent MQTT sessions of the cluster, with and without a client.",
-                number(state.client_sessions().count()),
+                number(state.client_session_count()),
             ),
             gauge(
                 "tern_frames_in_hand",

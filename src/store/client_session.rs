@@ -76,7 +76,7 @@ pub struct ClientSession {
     /// at least a week.
     pub ends_at_ticks: Option<u64>,
     /// The subscriptions of the session. The map key is the topic filter.
-    pub subscriptions: BTreeMap<String, MqttSubscription>,
+    pub subscriptions: OrdMap<String, MqttSubscription>,
     /// The queue of events and messages for the client. The map key is the queue sequence number.
     pub queue: OrdMap<u64, Queued>,
     /// The sequence number of the next queue entry. A session never reuses a queue sequence number.
@@ -94,7 +94,13 @@ pub struct ClientSession {
 impl ClientSession {
     /// Whether the session has a shared subscription.
     pub(crate) fn shares(&self) -> bool {
-        self.subscriptions.keys().any(|text| is_shared(text))
+        self.shared_filters().next().is_some()
+    }
+
+    /// The session's shared subscriptions, each as `$share/NAME/FILTER`.
+    pub(crate) fn shared_filters(&self) -> impl Iterator<Item = &String> {
+        let from_first = self.subscriptions.range("$share/".to_owned()..);
+        from_first.map(|(text, _)| text).take_while(|text| is_shared(text))
     }
 }
 

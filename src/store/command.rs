@@ -275,6 +275,10 @@ pub enum Command {
         #[n(3)]
         expiry_s: Option<u32>,
     },
+    /// End the persistent sessions with these names, if they exist. This command requires a cluster
+    /// at feature level 10 or higher.
+    #[n(55)]
+    EndClientSessions(#[n(0)] Vec<String>),
     /// Change the subscriptions of a persistent session.
     #[n(33)]
     Subscribe {

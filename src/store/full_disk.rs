@@ -19,6 +19,7 @@ impl Command {
                 | Self::DeleteUser(_)
                 | Self::DeleteApiKey(_)
                 | Self::DeleteMqttAccount(_)
+                | Self::EndClientSessions(_)
                 | Self::DeleteApplication(_)
                 | Self::DeleteDeviceProfile(_)
                 | Self::DeleteDevice(_)

@@ -47,6 +47,8 @@ pub(crate) struct Index {
     pub(crate) subscriptions: Subscriptions,
     /// The shared subscriptions.
     pub(crate) shares: Subscriptions,
+    /// Each `$share/NAME/FILTER` with the name of each session that subscribes to it.
+    pub(crate) share_members: OrdSet<(String, String)>,
     pub(crate) will_bytes: u64,
     pub(crate) queued_bytes: u64,
     pub(crate) queue_bytes: QueueBytes,

@@ -39,15 +39,18 @@ pub mod levels;
 pub mod limits;
 mod member;
 pub mod model;
+mod mqtt_limits;
 mod queue_bytes;
 mod read;
 mod replies;
 mod reply;
+mod retained;
 mod rights;
 mod shares;
 mod snapshot;
 mod state;
 mod subscriptions;
+mod work;
 
 pub use apply::{
     Applied, ApplyError, Change, IMPORT_LEVEL, ImportedDevice, ImportedKeys, Renewal, Renewed,
@@ -66,8 +69,10 @@ pub use id::{Id, ParseIdError};
 pub use index::SessionSlot;
 pub use mac::{NodeId, RequestId};
 pub use member::{ClusterSettings, Member, MemberStatus, Nameplate};
+pub use mqtt_limits::MqttLimit;
 pub use read::{Owner, Page};
 pub use reply::{Refusal, Reply};
+pub use retained::{RetainedDiff, RetainedScan, ScanStep};
 pub use rights::{ANONYMOUS, MqttAction, MqttRule, client_id_in};
 pub use shares::{ShareGroup, ShareStrategy};
 pub use snapshot::{PIECE_BYTES, SnapshotBuilder, SnapshotError, SnapshotReader};

@@ -1,7 +1,8 @@
 //! Size limits for every growable list, queue and map in the replicated state. All nodes must apply
 //! the same limits, or their states would diverge. A change to a limit must therefore be tied to a
 //! new feature level (a cluster-wide version number). All nodes then start using the new limit at
-//! the same log entry.
+//! the same log entry. Where a [`crate::MqttLimit`] covers a limit, the constant here is its fixed
+//! value below [`MQTT_LIMITS_LEVEL`].
 
 use clock::Duration;
 
@@ -84,6 +85,14 @@ pub const DISSOLVE_LEVEL: u32 = 9;
 /// From this feature level on, an ABP device that restarts gets back the MAC state with which it
 /// began. Sessions and profiles can then store the receive windows for that case.
 pub const ABP_RESTART_LEVEL: u32 = 10;
+/// From this feature level on, the broker's limits are settings ([`crate::MqttLimit`]), a queue
+/// over its limit is no longer cut at once, and snapshots hold a session in many records.
+pub const MQTT_LIMITS_LEVEL: u32 = 10;
+/// From this feature level on, many MQTT sessions that end together end over several log entries.
+pub const SESSION_BATCHES_LEVEL: u32 = 10;
+/// The work of one log entry, beyond which more work is left to the next entry. See
+/// [`crate::State::steps_of`].
+pub const ENTRY_STEPS: usize = 5_000;
 /// Maximum number of MQTT will messages that the cluster stores.
 pub const WILLS_MAX: usize = 50_000;
 /// Maximum total size of the stored MQTT will messages, in bytes.

@@ -1,5 +1,7 @@
 //! The replicated data about each node of the cluster.
 
+use std::collections::BTreeMap;
+
 use clock::WallTime;
 use minicbor::{Decode, Encode};
 
@@ -114,7 +116,7 @@ impl Member {
 
 /// The settings that an operator has changed for the whole cluster. These cluster-wide settings
 /// override each node's own configuration.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterSettings {
     /// The time, in milliseconds, that the cluster waits for an unreachable member before giving up
     /// on it (status `Cleaned`). A value of 0 means that the cluster waits forever. `None` means
@@ -130,4 +132,7 @@ pub struct ClusterSettings {
     /// This setting needs feature level 8.
     #[n(2)]
     pub share_strategy: Option<crate::ShareStrategy>,
+    /// The limits of the broker that an operator has set. This setting needs feature level 10.
+    #[n(3)]
+    pub mqtt_limits: Option<BTreeMap<crate::MqttLimit, u64>>,
 }

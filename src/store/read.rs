@@ -114,7 +114,7 @@ impl State {
 
     /// The settings that an operator has changed for the whole cluster.
     pub fn cluster_settings(&self) -> ClusterSettings {
-        self.core.settings.unwrap_or_default()
+        self.core.settings.clone().unwrap_or_default()
     }
 
     /// The current members of the cluster, sorted by raft id.
@@ -474,6 +474,11 @@ impl State {
     /// All persistent sessions in the order of their client identifiers.
     pub fn client_sessions(&self) -> impl Iterator<Item = &ClientSession> {
         self.client_sessions.values().map(AsRef::as_ref)
+    }
+
+    /// The number of persistent sessions.
+    pub fn client_session_count(&self) -> usize {
+        self.client_sessions.len()
     }
 
     /// Returns a persistent session's queue entries, starting at sequence number `from`. A queue

@@ -12,7 +12,7 @@ use mqtt::{LOOKUP_BUDGET, Subscription, TopicName};
 use sha2::{Digest as _, Sha256};
 
 use crate::index::Index;
-use crate::model::MqttScope;
+use crate::model::{MqttAccount, MqttScope};
 use crate::{ClientSession, Id, MemberStatus, MqttSubscription, State};
 
 /// The strategy for choosing which member of a shared subscription group receives a message.
@@ -92,7 +92,10 @@ impl Index {
     pub(crate) fn subscribed(&mut self, client_id: &str, wanted: &MqttSubscription) {
         let Ok(Subscription { group, filter }) = wanted.filter.parse() else { return };
         match group {
-            Some(_) => self.shares.add(&member_key(&wanted.filter, client_id), &filter, wanted),
+            Some(_) => {
+                self.share_members.insert((wanted.filter.clone(), client_id.to_owned()));
+                self.shares.add(&member_key(&wanted.filter, client_id), &filter, wanted);
+            }
             None => self.subscriptions.add(client_id, &filter, wanted),
         }
     }
@@ -102,7 +105,10 @@ impl Index {
     pub(crate) fn unsubscribed(&mut self, client_id: &str, text: &str) {
         let Ok(Subscription { group, filter }) = text.parse() else { return };
         match group {
-            Some(_) => self.shares.remove(&member_key(text, client_id), &filter),
+            Some(_) => {
+                self.share_members.remove(&(text.to_owned(), client_id.to_owned()));
+                self.shares.remove(&member_key(text, client_id), &filter);
+            }
             None => self.subscriptions.remove(client_id, &filter),
         }
     }
@@ -136,11 +142,16 @@ impl State {
 
     /// Returns the cluster's strategy for choosing a recipient within a shared subscription group.
     pub fn share_strategy(&self) -> ShareStrategy {
-        self.cluster_settings().share_strategy.unwrap_or_default()
+        self.core.settings.as_ref().and_then(|all| all.share_strategy).unwrap_or_default()
     }
 
     pub(crate) fn tenant_of_session(&self, session: &ClientSession) -> Option<Id> {
-        match self.mqtt_account(&session.account)?.scope {
+        self.tenant_of_account(self.mqtt_account(&session.account)?)
+    }
+
+    /// The tenant to which an MQTT account is limited, directly or through an application.
+    pub fn tenant_of_account(&self, account: &MqttAccount) -> Option<Id> {
+        match account.scope {
             MqttScope::Tenant(id) => Some(id),
             MqttScope::Application(id) => self.tenant_of(id),
             MqttScope::All | MqttScope::Nothing => None,

@@ -8,6 +8,8 @@
 //! check and is rejected. Snapshots do not contain the rows of the event log, which nodes copy
 //! separately.
 
+mod session_parts;
+
 use core::ops::Bound;
 use std::sync::Arc;
 
@@ -56,6 +58,7 @@ enum Place {
     Replies(Option<u64>),
     Retired(Option<(DevEui, DevAddr)>),
     Wills(Option<String>),
+    SessionParts(Option<session_parts::Position>),
     End,
     Done,
 }
@@ -80,6 +83,7 @@ mod section {
     pub(super) const REPLY: u8 = 14;
     pub(super) const RETIRED_NUMBERS: u8 = 15;
     pub(super) const WILL: u8 = 16;
+    pub(super) const SESSION_PART: u8 = 20;
     pub(super) const END: u8 = 255;
 }
 
@@ -242,7 +246,7 @@ impl SnapshotReader {
             }
             Place::ClientSessions(after) => {
                 let key = fill(&state.client_sessions, after.clone(), piece, |_, session, out| {
-                    let session = SessionRecord::from(session.as_ref());
+                    let session = session_parts::head(state, session);
                     record(section::CLIENT_SESSION, &session, out);
                 });
                 key.map_or(Place::Messages(None), |key| Place::ClientSessions(Some(key)))
@@ -265,7 +269,13 @@ impl SnapshotReader {
             Place::Retired(after) => {
                 section!(fill_pairs, retired, RETIRED_NUMBERS, after, Retired, Place::Wills(None))
             }
-            Place::Wills(after) => section!(fill_values, wills, WILL, after, Wills, Place::End),
+            Place::Wills(after) => {
+                section!(fill_values, wills, WILL, after, Wills, Place::SessionParts(None))
+            }
+            Place::SessionParts(after) => {
+                let at = session_parts::fill(state, after.clone(), piece);
+                at.map_or(Place::End, |at| Place::SessionParts(Some(at)))
+            }
             Place::End => Place::End,
             Place::Done => Place::Done,
         }
@@ -316,6 +326,8 @@ pub struct SnapshotBuilder {
     /// The snapshot section that is currently being read; `None` until the first record has been
     /// read.
     section: Option<u8>,
+    /// The session whose parts are being read.
+    session: String,
 }
 
 impl SnapshotBuilder {
@@ -443,6 +455,11 @@ impl SnapshotBuilder {
             section::WILL => {
                 let will: Arc<MqttWill> = shared(decoder)?;
                 state.wills.insert(will.message.publisher.clone(), will);
+            }
+            section::SESSION_PART => {
+                let part: session_parts::Part = decoder.decode()?;
+                let orphan = || minicbor::decode::Error::message("part of no session");
+                part.restore(state, &mut self.session).ok_or_else(orphan)?;
             }
             _ => return Err(minicbor::decode::Error::message("section of the snapshot")),
         }

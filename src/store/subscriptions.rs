@@ -73,6 +73,10 @@ impl Subscriptions {
         self.subscribers.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.subscribers.len()
+    }
+
     /// Adds or replaces the subscription of `client_id`.
     pub(crate) fn add(&mut self, client_id: &str, filter: &TopicFilter, wanted: &MqttSubscription) {
         let mut node = 0;

@@ -7,11 +7,9 @@ use std::fmt::Debug;
 
 use lorawan::JoinNonce;
 use mac::{DeviceSession, SessionEpoch};
-use store::limits::{
-    CLIENT_SESSIONS_MAX, DEVICE_QUEUE_MAX, LONG_QUEUE_MAX, RETAINED_MAX, SUBSCRIPTIONS_MAX,
-};
+use store::limits::{CLIENT_SESSIONS_MAX, DEVICE_QUEUE_MAX, LONG_QUEUE_MAX};
 use store::model::{Device, DeviceKeys, DeviceProfile, EarlierReplies, Tags, TenantUser};
-use store::{Change, Event, EventRow, Id, Member, Pointer, SessionSlot, State};
+use store::{Change, Event, EventRow, Id, Member, MqttLimit, Pointer, SessionSlot, State};
 
 use super::model::Model;
 use super::names::{address, application, profile, tenant};
@@ -187,12 +185,14 @@ fn sessions(model: &Model, state: &State) {
         assert_eq!(session.account, wanted.account);
         assert_eq!((session.fence, session.node), (wanted.fence, wanted.node), "{client_id}");
         assert_eq!((session.expiry_s, session.ends_at_ticks), (wanted.expiry_s, wanted.ends_at));
-        assert_eq!(session.subscriptions, wanted.subscriptions);
+        assert!(session.subscriptions.iter().eq(&wanted.subscriptions), "filters of {client_id}");
         assert_eq!((session.next, session.dropped), (wanted.next, wanted.dropped), "{client_id}");
         assert_eq!(session.created_at, wanted.created_at);
         assert!(session.queue.iter().eq(&wanted.queue), "queue of {client_id}");
         assert!(session.queue.len() <= LONG_QUEUE_MAX);
-        assert!(session.subscriptions.len() <= SUBSCRIPTIONS_MAX);
+        assert!(
+            session.subscriptions.len() <= state.mqtt_count_limit(MqttLimit::SessionSubscriptions)
+        );
         let is_there = |pointer| match pointer {
             Pointer::Event(row) => row >= state.first_event(),
             Pointer::Message(_) => true,
@@ -202,7 +202,9 @@ fn sessions(model: &Model, state: &State) {
         assert!(state.client_queue(&client_id, 0).eq(readable), "what {client_id} may read");
     }
     assert!(state.client_sessions().count() <= CLIENT_SESSIONS_MAX);
-    assert!(state.retained_messages().count() <= RETAINED_MAX);
+    assert!(
+        state.retained_messages().count() <= state.mqtt_count_limit(MqttLimit::RetainedMessages)
+    );
 }
 
 /// Checks that an MQTT message stays in the replicated state if and only if it is in some session's

@@ -162,7 +162,7 @@ impl<'a> Desk<'a> {
             O::RotateCookie(order) => self.change_cluster(ClusterAsk::RotateCookie(order)),
             O::GetPartitions => self.get_partitions(),
             O::GetClusterSettings => self.get_cluster_settings(),
-            O::SetClusterSettings(settings) => self.set_cluster_settings(&settings),
+            O::SetClusterSettings(settings) => self.set_cluster_settings(*settings),
             O::JoinCluster { target, discard_local, attach } => {
                 self.change_cluster(ClusterAsk::Join { target, discard_local, attach })
             }

@@ -377,7 +377,7 @@ pub enum Operation {
     /// Show the cluster-wide settings that can be changed at runtime.
     GetClusterSettings,
     /// Change settings of the cluster.
-    SetClusterSettings(ClusterSettings),
+    SetClusterSettings(Box<ClusterSettings>),
     /// Make this node join another node's cluster, or make the other node join this node's cluster.
     JoinCluster {
         /// The other node, as `name@host`, `name@host:port` or `host:port`.
@@ -515,7 +515,7 @@ pub enum Outcome {
     /// The response to [`Operation::CheckRoutes`].
     RouteCheck(RouteCheck),
     /// The response to [`Operation::GetClusterSettings`].
-    ClusterSettings(ClusterSettings),
+    ClusterSettings(Box<ClusterSettings>),
     /// The response to [`Operation::JoinCluster`], [`Operation::LeaveCluster`] and
     /// [`Operation::RemoveMember`].
     Membership(MembershipAnswer),

@@ -78,6 +78,8 @@ impl Desk<'_> {
     pub(super) fn delete_application(&self, id: &str) -> Result<Answer, ApiError> {
         let id = self.application_to_change(id)?.id;
         let mut commands = self.without_devices([id]);
+        let scope = store::model::MqttScope::Application(id);
+        commands.extend(self.view.state.session_batches(|account| account.scope == scope));
         commands.push(Command::DeleteApplication(id));
         Answer::done(commands, Outcome::Empty(Empty {}))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use lorawan::{DevEui, GatewayEui};
 use store::levels::FINISH_FIRST;
-use store::limits::{MEMBERS_MAX, RETURN_LEVEL};
+use store::limits::{MEMBERS_MAX, MQTT_LIMITS_LEVEL, RETURN_LEVEL};
 use store::{Command, ShareStrategy};
 
 use super::desk::{Answer, Desk, denied, parse_eui};
@@ -143,17 +143,21 @@ impl Desk<'_> {
             return Err(denied("a global administrator"));
         }
         let rules = self.view.node.clean_rules();
-        let settings = ClusterSettings {
+        let mut settings = ClusterSettings {
             autoclean: Some(reading::duration_text(rules.after)),
             min_members: u32::try_from(rules.min_members).ok(),
             shared_strategy: Some(self.view.state.share_strategy().name().to_owned()),
+            ..ClusterSettings::default()
         };
-        Ok(Answer::Now(Outcome::ClusterSettings(settings)))
+        for (limit, _, value) in settings.limits() {
+            *value = Some(self.view.state.mqtt_limit(limit));
+        }
+        Ok(Answer::Now(Outcome::ClusterSettings(Box::new(settings))))
     }
 
     pub(super) fn set_cluster_settings(
         &self,
-        settings: &ClusterSettings,
+        mut settings: ClusterSettings,
     ) -> Result<Answer, ApiError> {
         self.need_admin()?;
         let mut now = self.view.state.cluster_settings();
@@ -178,8 +182,18 @@ impl Desk<'_> {
             let found = ShareStrategy::ALL.into_iter().find(|one| one.name() == name);
             now.share_strategy = Some(found.ok_or(unknown)?);
         }
+        for (limit, field, value) in settings.limits() {
+            let Some(value) = *value else { continue };
+            if !limit.range().contains(&value) {
+                let (least, most) = limit.range().into_inner();
+                let why = format!("a number from {least} to {most} is needed");
+                return Err(ApiError::invalid(field, why));
+            }
+            now.mqtt_limits.get_or_insert_default().insert(limit, value);
+        }
         // An older version of Tern exits when it encounters a Raft log entry that it cannot decode.
-        if self.view.state.feature_level() < RETURN_LEVEL {
+        let needed = if now.mqtt_limits.is_some() { MQTT_LIMITS_LEVEL } else { RETURN_LEVEL };
+        if self.view.state.feature_level() < needed {
             return Err(unfinished_upgrade());
         }
         Answer::one(Command::SetClusterSettings(now))

@@ -93,6 +93,9 @@ impl Desk<'_> {
         let id = self.tenant(id)?.id;
         let applications = self.view.state.applications_of(id).map(|one| one.id);
         let mut commands = self.without_devices(applications);
+        let state = self.view.state;
+        commands
+            .extend(state.session_batches(|account| state.tenant_of_account(account) == Some(id)));
         commands.push(Command::DeleteTenant(id));
         Answer::done(commands, Outcome::Empty(Empty {}))
     }

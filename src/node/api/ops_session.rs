@@ -229,16 +229,21 @@ impl Desk<'_> {
         let rules =
             user.rules.as_ref().map_or(Ok(old.rules.clone()), |new| self.read_rules(new))?;
         let scope = self.scope_of(&user, rules.is_some() || old.scope == MqttScope::Nothing)?;
+        let ends_sessions = (scope, &rules) != (old.scope, &old.rules);
+        let mut commands =
+            self.view.state.session_batches(|one| ends_sessions && one.name == old.name);
         let password = self.imported_hash(&user)?.unwrap_or(old.password);
         let account = MqttAccount { scope, rules, password, can_publish: user.can_publish, ..old };
         if user.password.is_empty() {
             let put = Put { must_exist: Some(true), value: account };
-            return Answer::one(Command::PutMqttAccount(put));
+            commands.push(Command::PutMqttAccount(put));
+            return Answer::done(commands, Outcome::Empty(Empty {}));
         }
         let password = checked_password(user.password)?;
         let then = Box::new(move |password| {
             let value = MqttAccount { password, ..account };
-            vec![Command::PutMqttAccount(Put { must_exist: Some(true), value })]
+            commands.push(Command::PutMqttAccount(Put { must_exist: Some(true), value }));
+            commands
         });
         Ok(Answer::Hash { password, then, outcome: Outcome::Empty(Empty {}) })
     }
@@ -267,7 +272,9 @@ impl Desk<'_> {
 
     pub(super) fn delete_mqtt_user(&self, name: String) -> Result<Answer, ApiError> {
         self.mqtt_account(&name)?;
-        Answer::one(Command::DeleteMqttAccount(name))
+        let mut commands = self.view.state.session_batches(|account| account.name == name);
+        commands.push(Command::DeleteMqttAccount(name));
+        Answer::done(commands, Outcome::Empty(Empty {}))
     }
 
     pub(super) fn list_mqtt_users(&self, query: &ListQuery) -> Result<Answer, ApiError> {

@@ -35,6 +35,7 @@ impl Operation {
                 | Self::ListDevices(_)
                 | Self::ListGateways(_)
                 | Self::ListMqttUsers(_)
+                | Self::ListMqttSessions(_)
         )
     }
 }

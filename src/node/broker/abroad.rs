@@ -9,8 +9,8 @@ use clock::{Duration, Instant};
 use mqtt::{Qos, ReasonCode};
 use rand_chacha::rand_core::Rng;
 use sabotage::Bug;
-use store::limits::{BROKER_LEVEL, CLIENT_SESSIONS_MAX};
-use store::{MemberStatus, MqttMessage, NodeId, RequestId, Stamp};
+use store::limits::BROKER_LEVEL;
+use store::{MemberStatus, MqttLimit, MqttMessage, NodeId, RequestId, Stamp};
 
 use super::deliver::Source;
 use super::message::Message;
@@ -242,7 +242,7 @@ impl Broker {
             // client is normally removed from `self.opening` when its session is committed. If the
             // cluster refuses to create the session, the client stays in `self.opening`. To avoid a
             // memory leak, clear the whole set when it is full.
-            if self.opening.len() >= CLIENT_SESSIONS_MAX {
+            if self.opening.len() >= view.state.mqtt_count_limit(MqttLimit::Sessions) {
                 self.opening.clear();
             }
             self.opening.insert(name.to_owned());

@@ -10,7 +10,7 @@ use mqtt::Packet;
 use sabotage::Bug;
 
 use super::relay::Tickets;
-use super::subscribe::WantsRetained;
+use super::retained_delivery::WantsRetained;
 use super::{Broker, BrokerView};
 use crate::input::StreamId;
 

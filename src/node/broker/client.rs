@@ -12,7 +12,7 @@ use store::{MqttAction, Stamp, State, client_id_in};
 use super::answers::Answer;
 use super::message::Held;
 use super::relay::Tickets;
-use super::subscribe::WantsRetained;
+use super::retained_delivery::WantsRetained;
 use super::wills::LastWill;
 use crate::input::Origin;
 
@@ -132,6 +132,8 @@ pub(crate) struct Client {
     /// The retained messages that the broker has yet to send for new subscriptions, keyed by topic
     /// filter.
     pub(crate) owed: BTreeMap<String, WantsRetained>,
+    /// Whether the client waits in line for the next slice of retained messages.
+    pub(crate) awaits_slice: bool,
     /// The time at which the broker will ask the cluster to remove acknowledged messages from the
     /// session's queue.
     pub(crate) tell_at: Option<Instant>,
@@ -175,6 +177,7 @@ impl Client {
             told: BTreeSet::new(),
             releasing: BTreeMap::new(),
             owed: BTreeMap::new(),
+            awaits_slice: false,
             tell_at: None,
             settling: false,
             handed_over: 0,

@@ -312,8 +312,12 @@ impl Broker {
         let of_account = |client: &Client| {
             client.identity.as_ref().is_some_and(|identity| identity.account.name == account)
         };
-        let streams: Vec<_> =
-            self.clients.iter().filter(|(_, c)| of_account(c)).map(|(s, _)| *s).collect();
+        // All session names that begin with `ACCOUNT/`: in ASCII, `0` follows `/`.
+        let named = self.names.range(format!("{account}/")..format!("{account}0"));
+        let named = named.map(|(_, stream)| *stream);
+        let streams: Vec<_> = named
+            .filter(|stream| self.clients.get(stream).is_some_and(|c| of_account(c)))
+            .collect();
         for stream in streams {
             self.end(view, stream, ReasonCode::NotAuthorized);
         }

@@ -52,7 +52,7 @@ impl Broker {
         };
         let Figures { received, sent, dropped, .. } = self.figures;
         let (uptime, version) = (view.now.instant.since(Instant::ZERO), env!("CARGO_PKG_VERSION"));
-        let retained = view.state.retained_messages().count();
+        let retained = view.state.retained_count();
         let names: Vec<&str> = view.state.live_members().map(|(_, one)| &*one.plate.name).collect();
         let message = |topic: String, value: String| {
             let message = Message::from_server(&topic, value.into_bytes())?;

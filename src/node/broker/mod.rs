@@ -19,6 +19,7 @@
 mod abroad;
 mod answers;
 mod backlog;
+mod backpressure;
 mod client;
 mod connect;
 mod deliver;
@@ -29,6 +30,7 @@ mod parked;
 mod publish;
 mod relay;
 mod retained;
+mod retained_delivery;
 mod shared;
 mod subscribe;
 mod survey;
@@ -232,6 +234,9 @@ pub struct Broker {
     recent: BTreeMap<u64, Arc<EventRow>>,
     loads: BTreeMap<Token, (StreamId, u64)>,
     lines: retained::Lines,
+    slices: retained_delivery::Slices,
+    /// The clients that are not read until the log has caught up with the broker's proposals.
+    throttled: BTreeSet<StreamId>,
     /// The event log rows that are not on this node's disk yet.
     lacking: Lacking,
     /// The broker's progress in delivering the events that its MQTT clients have missed. A node
@@ -322,6 +327,8 @@ impl Broker {
             recent: BTreeMap::new(),
             loads: BTreeMap::new(),
             lines: retained::Lines::new(),
+            slices: retained_delivery::Slices::default(),
+            throttled: BTreeSet::new(),
             lacking: Lacking::default(),
             backlog: None,
             starved: BTreeSet::new(),
@@ -342,6 +349,7 @@ impl Broker {
 
     /// Returns the next effect for the I/O layer to perform.
     pub fn poll_effect(&mut self) -> Option<Effect> {
+        self.end_throttling();
         // Flush only now, so that each client receives all its newly queued messages in a single
         // write.
         while let Some(stream) = self.unflushed.pop() {
@@ -408,7 +416,9 @@ impl Broker {
     pub fn handle_bytes(&mut self, view: BrokerView<'_>, stream: StreamId, bytes: &[u8]) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         client.connection.handle_bytes(view.now.instant, bytes);
+        let proposals = self.waiting.len();
         self.settle(view, stream);
+        self.throttle(stream, proposals);
     }
 
     /// Records that the I/O layer has written the given number of bytes to a client's socket.
@@ -438,7 +448,8 @@ impl Broker {
         let figures = Some((self.figures.due(), "mqtt figures"));
         let again = self.again_at.map(|at| (at, "mqtt retry"));
         let missed = self.backlog_deadline().map(|at| (at, "mqtt missed events"));
-        [client, will, again, missed, peers, figures].into_iter().flatten().min()
+        let retained = self.slices.poll_timeout().map(|at| (at, "mqtt retained"));
+        [client, will, again, missed, retained, peers, figures].into_iter().flatten().min()
     }
 
     /// Processes all of the broker's timers that have expired.
@@ -460,6 +471,7 @@ impl Broker {
             self.feed_starved(view);
         }
         self.catch_up(view);
+        self.serve_retained(view);
         self.publish_delayed_wills(view);
         self.finish_surveys(view);
         self.publish_figures(view);
@@ -552,7 +564,7 @@ impl Broker {
             self.effects.push_back(Effect::Write { stream, bytes });
         }
         let waits = client.answers.len() >= answers::ANSWERS_MAX || !client.postponed.is_empty();
-        let pause = waits || !client.connection.wants_bytes();
+        let pause = waits || self.throttled.contains(&stream) || !client.connection.wants_bytes();
         if pause != client.paused {
             client.paused = pause;
             self.effects.push_back(Effect::PauseReading { stream, pause });

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mqtt::Qos;
-use store::{Command, MqttMessage, RequestId, State};
+use store::{Command, MqttMessage, RequestId};
 
 use super::deliver::Source;
 use super::message::Message;
@@ -58,7 +58,9 @@ impl Broker {
         stored: &MqttMessage,
     ) {
         self.retained_at = view.state.applied_index();
-        if !stored.retain {
+        if stored.retain {
+            self.slices.supersede(&stored.topic);
+        } else {
             self.will_at = self.retained_at;
         }
         self.tell_stored(view, stored);
@@ -71,27 +73,6 @@ impl Broker {
             && let Some(message) = Message::from_stored(stored)
         {
             self.deliver(view, &Arc::new(message), Source::Client);
-        }
-    }
-
-    /// Notifies subscribers of the retained messages that changed when this node installed a Raft
-    /// snapshot. `before` is the replicated state from before the snapshot was installed.
-    /// Subscribers receive every new retained message. A deletion is reported as a message with an
-    /// empty payload.
-    pub fn handle_retained_since(&mut self, view: BrokerView<'_>, before: &State) {
-        if self.routes.is_empty() {
-            return;
-        }
-        for kept in view.state.retained_messages() {
-            if before.retained(&kept.message.topic) != Some(kept) {
-                self.tell_stored(view, &kept.message);
-            }
-        }
-        for old in before.retained_messages() {
-            if view.state.retained(&old.message.topic).is_none() {
-                let payload = bytes::Bytes::new();
-                self.tell_stored(view, &MqttMessage { payload, ..old.message.clone() });
-            }
         }
     }
 

@@ -13,8 +13,8 @@
 use std::sync::Arc;
 
 use mqtt::{Event, Qos, ReasonCode, SubscribeEvent};
-use store::limits::{BROKER_LEVEL, CLIENT_SESSIONS_MAX};
-use store::{ANONYMOUS, ClientSession, Command, Reply, ShareGroup};
+use store::limits::BROKER_LEVEL;
+use store::{ANONYMOUS, ClientSession, Command, MqttLimit, Reply, ShareGroup};
 
 use super::client::Client;
 use super::deliver::Match;
@@ -101,7 +101,7 @@ impl Broker {
             let Some(chosen) = view.state.share_strategy().choose(reached, origin, turn) else {
                 continue;
             };
-            if self.turns.len() >= CLIENT_SESSIONS_MAX {
+            if self.turns.len() >= view.state.mqtt_count_limit(MqttLimit::Sessions) {
                 self.turns.pop_first();
             }
             self.next_token += 1;

@@ -3,37 +3,26 @@
 //! message before delivering it. The broker accepts a subscription only if the account is allowed
 //! to read at least one topic that the filter could match.
 
-use std::sync::Arc;
-
 use mqtt::{
     Packet, PacketId, Qos, ReasonCode, RetainHandling, Suback, SubscribeEvent, SubscribeOptions,
     Subscription, TopicError, TopicFilter,
 };
-use store::limits::SUBSCRIPTIONS_MAX;
-use store::{Command, MqttSubscription, Reply, is_shared};
+use store::limits::MQTT_LIMITS_LEVEL;
+use store::{Command, MqttLimit, MqttSubscription, Reply, RetainedScan, is_shared};
 
 use super::client::Subscribed;
 use super::deliver::Route;
-use super::message::{Held, Message};
 use super::relay::Item;
+use super::retained_delivery::WantsRetained;
 use super::shared::may_share;
 use super::{Broker, BrokerView, Note, Waiting};
 use crate::input::StreamId;
 
-/// Maximum number of subscriptions of a transient session. A transient session is one that ends
-/// when the client disconnects.
+/// Maximum number of subscriptions of a transient session below [`MQTT_LIMITS_LEVEL`].
 const TRANSIENT_MAX: usize = 10_000;
-
-/// A new subscription that is waiting for its retained messages. The broker sends these messages
-/// after the SUBACK.
-#[derive(Clone, Debug)]
-pub(crate) struct WantsRetained {
-    filter: TopicFilter,
-    qos: Qos,
-    identifier: Option<u32>,
-    /// The topic of the last retained message that was queued for the client.
-    after: String,
-}
+/// Maximum number of shared subscriptions of a session. When a client leaves, the cluster goes
+/// through its queue once for each of them.
+const SHARED_MAX: usize = 100;
 
 impl Broker {
     pub(super) fn subscribe(
@@ -50,7 +39,7 @@ impl Broker {
                 Err(error) => error.to_string(),
             };
             let granted = self.grant(view, stream, wanted);
-            let granted = granted.and_then(|filter| self.with_room(stream, &text, filter));
+            let granted = granted.and_then(|filter| self.with_room(view, stream, &text, filter));
             reasons.push(match &granted {
                 Ok(_) => options.qos.granted(),
                 Err(reason) => {
@@ -74,12 +63,8 @@ impl Broker {
                 RetainHandling::DoNotSend => false,
             };
             if wants && !is_shared(&text) {
-                retained.push(WantsRetained {
-                    filter,
-                    qos: options.qos,
-                    identifier,
-                    after: String::new(),
-                });
+                let scan = RetainedScan::new(filter);
+                retained.push(WantsRetained { scan, qos: options.qos, identifier });
             }
         }
         let ack = Packet::Suback(Suback::new(event.packet_id, reasons));
@@ -186,17 +171,24 @@ impl Broker {
     /// an existing subscription is allowed even when the client has reached its limit.
     fn with_room(
         &self,
+        view: BrokerView<'_>,
         stream: StreamId,
         text: &str,
         filter: TopicFilter,
     ) -> Result<TopicFilter, ReasonCode> {
         let Some(client) = self.clients.get(&stream) else { return Ok(filter) };
-        let limit = if client.persistent { SUBSCRIPTIONS_MAX } else { TRANSIENT_MAX };
+        let limit = if client.persistent || view.state.feature_level() >= MQTT_LIMITS_LEVEL {
+            view.state.mqtt_count_limit(MqttLimit::SessionSubscriptions)
+        } else {
+            TRANSIENT_MAX
+        };
+        let is_stored = client.persistent || is_shared(text);
         let known = client.subscriptions.contains_key(text);
         let from_shared = || client.subscriptions.range("$share/".to_owned()..);
         let shared = || from_shared().take_while(|(text, _)| is_shared(text)).count();
-        let is_full =
-            client.subscriptions.len() >= limit || is_shared(text) && shared() >= SUBSCRIPTIONS_MAX;
+        let is_full = client.subscriptions.len() >= limit
+            || is_shared(text) && shared() >= SHARED_MAX
+            || is_stored && !view.state.has_room_for_subscriptions();
         let has_room = known || !is_full;
         if has_room { Ok(filter) } else { Err(ReasonCode::QuotaExceeded) }
     }
@@ -247,58 +239,6 @@ impl Broker {
         if let Some(subscribed) = restored(wanted) {
             self.insert(view, stream, &wanted.filter, subscribed);
         }
-    }
-
-    pub(super) fn send_retained(
-        &mut self,
-        view: BrokerView<'_>,
-        stream: StreamId,
-        wanted: &[WantsRetained],
-    ) {
-        if wanted.is_empty() {
-            return;
-        }
-        let Some(client) = self.clients.get_mut(&stream) else { return };
-        let texts = wanted.iter().map(|wants| (wants.filter.to_string(), wants.clone()));
-        client.owed.extend(texts.filter(|(text, _)| client.subscriptions.contains_key(text)));
-        self.load_retained(view, stream);
-        self.pump(view, stream);
-    }
-
-    /// Queues the retained messages that a client has yet to receive for its new subscriptions.
-    /// This method stops adding messages as soon as the client's queue is at least half full.
-    /// Returns whether any message was queued.
-    pub(super) fn load_retained(&mut self, view: BrokerView<'_>, stream: StreamId) -> bool {
-        let Some(client) = self.clients.get_mut(&stream) else { return false };
-        let Some(identity) = &client.identity else { return false };
-        let mut loaded = false;
-        while let Some(mut first) = client.owed.first_entry() {
-            let WantsRetained { filter, qos, identifier, after } = first.get_mut();
-            for stored in view.state.retained_messages().map(|kept| &kept.message) {
-                let topic = &stored.topic;
-                if topic <= after
-                    || !mqtt::filter_matches(filter.as_str(), topic)
-                    || !identity.reads(view.state, topic)
-                {
-                    continue;
-                }
-                if client.session.state().queue.len() >= self.config.session.max_queue / 2 {
-                    return loaded;
-                }
-                let Some(message) = Message::from_stored(stored).map(Arc::new) else { continue };
-                let (qos, subscription_ids) = (message.qos.min(*qos), Vec::from_iter(*identifier));
-                let _ = client
-                    .session
-                    .enqueue(Held { message, place: None, subscription_ids, retain: true }, qos);
-                after.clone_from(topic);
-                loaded = true;
-            }
-            first.remove();
-        }
-        // Removing the entries one by one leaves the map's memory allocated, whereas `clear` frees
-        // it.
-        client.owed.clear();
-        loaded
     }
 }
 

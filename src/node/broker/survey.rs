@@ -153,8 +153,10 @@ impl Broker {
         let describe = |stream| describe(view.state, self.clients.get(stream)?);
         match query {
             Query::Clients { search, offset, limit } => {
-                let found =
-                    self.names.iter().filter(|(name, _)| name.to_lowercase().contains(search));
+                let found = self
+                    .names
+                    .iter()
+                    .filter(|(name, _)| search.is_empty() || name.to_lowercase().contains(search));
                 report.total = count(found.clone().count());
                 let first = found.take(offset.saturating_add(*limit) as usize);
                 report.clients = first.filter_map(|(_, stream)| describe(stream)).collect();

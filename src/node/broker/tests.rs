@@ -19,6 +19,7 @@ mod missed;
 mod no_room;
 mod retained;
 mod sessions;
+mod slices;
 mod wills;
 
 use sha2::{Digest as _, Sha256};
@@ -106,6 +107,14 @@ impl Bench {
         let command = Command::PutMqttAccount(Put { must_exist: None, value });
         let request = RequestId([self.index.to_le_bytes(); 2].concat().try_into().unwrap());
         self.apply(vec![Proposal { request, command }]);
+    }
+
+    /// Sets one limit of the broker.
+    fn limit(&mut self, limit: store::MqttLimit, value: u64) {
+        let mut settings = self.state.cluster_settings();
+        settings.mqtt_limits.get_or_insert_default().insert(limit, value);
+        let request = RequestId([self.index.to_le_bytes(); 2].concat().try_into().unwrap());
+        self.apply(vec![Proposal { request, command: Command::SetClusterSettings(settings) }]);
     }
 
     fn now(&self) -> Now {

@@ -13,7 +13,7 @@ use rand_chacha::rand_core::Rng;
 use store::{Command, Proposal, Refusal, Reply, RequestId};
 
 use super::publish::reason_of;
-use super::subscribe::WantsRetained;
+use super::retained_delivery::WantsRetained;
 use super::{Broker, BrokerView, Note};
 use crate::effect::Effect;
 use crate::input::{ProposalError, StreamId};

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::client::{CliError, Client};
 use super::cookie::CookieCommand;
+use super::mqtt_limits::MqttLimits;
 use super::netsplit;
 use super::print::{Out, clean, table};
 use super::upgrade::{self, UpgradeCommand};
@@ -92,6 +93,8 @@ pub(super) enum ClusterCommand {
         /// subscription: round_robin, hash_topic, hash_clientid or sticky.
         #[arg(long)]
         shared_strategy: Option<String>,
+        #[command(flatten)]
+        limits: Box<MqttLimits>,
     },
     /// Show the progress of an upgrade to a new version, or finish the upgrade.
     #[command(after_help = upgrade::HELP)]
@@ -145,9 +148,11 @@ pub(super) fn cluster(command: ClusterCommand, client: &Client, out: &Out) -> Re
             members(&info, detailed).iter().try_for_each(|line| out.line(line))
         }
         ClusterCommand::Netsplit => netsplit::show(client, out),
-        ClusterCommand::Set { autoclean, min_members, shared_strategy } => {
-            let change = json!({"autoclean": autoclean, "minMembers": min_members,
-                "sharedStrategy": shared_strategy});
+        ClusterCommand::Set { autoclean, min_members, shared_strategy, limits } => {
+            let mut change = json!(limits);
+            change["autoclean"] = json!(autoclean);
+            change["minMembers"] = json!(min_members);
+            change["sharedStrategy"] = json!(shared_strategy);
             netsplit::set(&change, client, out)
         }
         ClusterCommand::Upgrade { command } => upgrade::upgrade(command.as_ref(), client, out),

@@ -16,6 +16,7 @@ pub(crate) mod import;
 mod install;
 mod login;
 mod mqtt;
+mod mqtt_limits;
 mod netsplit;
 mod network;
 mod print;

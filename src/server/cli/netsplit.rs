@@ -55,7 +55,8 @@ pub(super) fn set(change: &Value, client: &Client, out: &Out) -> Result<(), CliE
     out.line(&format!("autoclean: {}", clean(now["autoclean"].as_str().unwrap_or_default())))?;
     out.line(&format!("min_members: {}", now["minMembers"]))?;
     let strategy = clean(now["sharedStrategy"].as_str().unwrap_or_default());
-    out.line(&format!("shared_strategy: {strategy}"))
+    out.line(&format!("shared_strategy: {strategy}"))?;
+    super::mqtt_limits::lines(&now).iter().try_for_each(|line| out.line(line))
 }
 
 #[cfg(test)]

@@ -28,7 +28,9 @@ keeps its former data in data.pre-join-.. in its data folder. A node with device
 pub(super) const CLUSTER_SET: &str = "\
   tern cluster set                     shows the settings
   tern cluster set --autoclean 10m     for all members at once, until the next change
-These take precedence over cluster.autoclean and cluster.min_members in each node's configuration.";
+  tern cluster set --max-retained-messages 5000000 --max-retained-bytes 4GiB
+These take precedence over cluster.autoclean and cluster.min_members in each node's configuration.
+A limit below what is stored deletes nothing: it only stops growth.";
 
 pub(super) const CLUSTER_RECOVER: &str = "\
   tern cluster recover --accept-data-loss

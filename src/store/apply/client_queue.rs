@@ -1,6 +1,6 @@
 //! Applies changes to the queues of persistent MQTT sessions and to retained messages. A queue
 //! entry refers either to a row in the event log or to a message that an MQTT client published. The
-//! limits on queues and retained messages are defined in [`crate::limits`].
+//! limits on queues and retained messages are the settings [`MqttLimit`].
 
 use std::sync::Arc;
 
@@ -11,12 +11,9 @@ use sabotage::Bug;
 use super::shares::shared_place;
 use super::{Applied, Change, Decision};
 use crate::client_session::{Marks, Pointer, Queued, Retained, StoredMessage};
-use crate::limits::{
-    LONG_QUEUE_MAX, QUEUED_BYTES_MAX, QUEUED_MAX, RETAINED_BYTES_MAX, RETAINED_MAX, RETURN_LEVEL,
-    SESSION_QUEUE_BYTES_MAX, SESSION_QUEUE_MAX, SESSIONS_LEVEL,
-};
+use crate::limits::{QUEUED_BYTES_MAX, RETURN_LEVEL, SESSION_QUEUE_MAX, SESSIONS_LEVEL};
 use crate::subscriptions::Interest;
-use crate::{EventRow, MqttMessage, Refusal, Reply, State};
+use crate::{EventRow, MqttLimit, MqttMessage, Refusal, Reply, State};
 
 /// Application events are published at QoS 1.
 const EVENT_QOS: u8 = 1;
@@ -104,6 +101,8 @@ impl State {
             self.retain_message(message);
             applied.retained.push((request, Arc::new(message.clone())));
         }
+        let bytes_max = self.mqtt_limit(MqttLimit::QueuedBytes);
+        let bytes_max = self.queue_ceiling(bytes_max, self.index.queued_bytes);
         if let Ok(places) = u32::try_from(receivers.len())
             && places > 0
         {
@@ -112,14 +111,16 @@ impl State {
             self.messages.insert(number, Arc::new(stored));
             self.index.queued_bytes = self.index.queued_bytes.saturating_add(weight);
             for (client_id, place) in receivers {
+                let own_max = self.mqtt_limit(MqttLimit::SessionQueuedBytes);
+                let own_max = self.queue_ceiling(own_max, self.index.queue_bytes.of(&client_id));
                 self.queue_for(&client_id, place, applied);
                 while by_session
-                    && self.index.queue_bytes.of(&client_id) > SESSION_QUEUE_BYTES_MAX
+                    && self.index.queue_bytes.of(&client_id) > own_max
                     && self.drop_oldest_message(&client_id)
                 {}
             }
         }
-        while by_session && self.index.queued_bytes > QUEUED_BYTES_MAX {
+        while by_session && self.index.queued_bytes > bytes_max {
             let heaviest = self.index.queue_bytes.heaviest().map(str::to_owned);
             if !heaviest.is_some_and(|client_id| self.drop_oldest_message(&client_id)) {
                 break;
@@ -152,11 +153,12 @@ impl State {
         let old = self.retained.get(&message.topic).map_or(0, |old| old.message.weight());
         let new = if message.payload.is_empty() { 0 } else { message.weight() };
         let bytes = self.index.retained_bytes.saturating_sub(old).saturating_add(new);
-        if new > old && bytes > RETAINED_BYTES_MAX {
+        if new > old && bytes > self.mqtt_limit(MqttLimit::RetainedBytes) {
             return Err(Refusal::LimitReached("too many bytes are retained".into()));
         }
-        if new > 0 && old == 0 && self.retained.len() >= RETAINED_MAX {
-            let text = format!("{RETAINED_MAX} topics have a retained message already");
+        let max = self.mqtt_count_limit(MqttLimit::RetainedMessages);
+        if new > 0 && old == 0 && self.retained.len() >= max {
+            let text = format!("{max} topics have a retained message already");
             return Err(Refusal::LimitReached(text));
         }
         Ok(())
@@ -196,12 +198,12 @@ impl State {
     /// event has been deleted from the event log. Stale entries at the front of the queue are
     /// dropped and counted in the same way.
     pub(super) fn queue_for(&mut self, client_id: &str, place: Queued, applied: &mut Applied) {
-        if !self.client_sessions.contains_key(client_id) {
+        let Some(before) = self.client_session(client_id).map(|one| one.queue.len()) else {
             return;
-        }
+        };
         self.index.queue_bytes.add(client_id, self.weight_of(place.pointer));
         let first_event = self.events.first;
-        let queue_max = self.queue_max();
+        let queue_max = self.queue_ceiling(self.queue_max(), before);
         let mut lost = Vec::new();
         let mut connected = None;
         self.change_client(client_id, |session| {
@@ -233,11 +235,10 @@ impl State {
     /// Returns the current maximum length of a session's queue.
     fn queue_max(&self) -> usize {
         let is_short = self.core.feature_level < RETURN_LEVEL;
-        if is_short || self.index.queue_bytes.entries() > QUEUED_MAX {
-            SESSION_QUEUE_MAX
-        } else {
-            LONG_QUEUE_MAX
-        }
+        let is_crowded =
+            self.index.queue_bytes.entries() > self.mqtt_limit(MqttLimit::QueuedMessages);
+        let max = self.mqtt_count_limit(MqttLimit::SessionQueuedMessages);
+        if is_short || is_crowded { max.min(SESSION_QUEUE_MAX) } else { max }
     }
 
     /// Returns the size of a queue entry in bytes, for the purpose of the queue size limits.

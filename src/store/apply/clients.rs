@@ -13,9 +13,10 @@ use sabotage::Bug;
 use super::{Applied, Change, Decision};
 use crate::client_session::ClientSession;
 use crate::limits::{
-    BROKER_LEVEL, CLEANED_HOLD_MICROS, CLIENT_SESSIONS_MAX, SESSIONS_LEVEL, SUBSCRIPTIONS_MAX,
+    BROKER_LEVEL, CLEANED_HOLD_MICROS, ENTRY_STEPS, MQTT_LIMITS_LEVEL, SESSION_BATCHES_LEVEL,
+    SESSIONS_LEVEL,
 };
-use crate::{MqttSubscription, Refusal, Reply, State, is_shared};
+use crate::{MqttLimit, MqttSubscription, Refusal, Reply, State, is_shared};
 
 /// The parameters of a connection that requests a persistent session.
 pub(super) struct Opening<'a> {
@@ -36,14 +37,19 @@ impl State {
         if !self.mqtt_accounts.contains_key(account) {
             return Err(Refusal::NotFound(format!("MQTT account {account}")));
         }
+        let ends_at = self.client_session(client_id).and_then(|old| old.ends_at_ticks);
+        if self.ends_in_batches() && ends_at.is_some_and(|end| end <= self.core.ticks) {
+            self.end_session(client_id, applied);
+        }
         let old = self.client_sessions.get(client_id).cloned();
+        let sessions_max = self.mqtt_count_limit(MqttLimit::Sessions);
         match &old {
             Some(old) if old.account != account => {
                 let text = format!("client identifier {client_id} belongs to another account");
                 return Err(Refusal::InUse(text));
             }
-            None if self.client_sessions.len() >= CLIENT_SESSIONS_MAX => {
-                let text = format!("{CLIENT_SESSIONS_MAX} persistent sessions exist already");
+            None if self.client_sessions.len() >= sessions_max => {
+                let text = format!("{sessions_max} persistent sessions exist already");
                 return Err(Refusal::LimitReached(text));
             }
             Some(_) | None => {}
@@ -72,7 +78,7 @@ impl State {
                 node,
                 expiry_s,
                 ends_at_ticks: None,
-                subscriptions: BTreeMap::new(),
+                subscriptions: imbl::OrdMap::new(),
                 queue: imbl::OrdMap::new(),
                 next: 1,
                 dropped: 0,
@@ -139,9 +145,8 @@ impl State {
             check_filter(&subscription.filter, self.core.feature_level)?;
             wanted.insert(subscription.filter.clone(), subscription.clone());
         }
-        if wanted.len() > SUBSCRIPTIONS_MAX {
-            let text = format!("a session has at most {SUBSCRIPTIONS_MAX} subscriptions");
-            return Err(Refusal::LimitReached(text));
+        if wanted.len() > session.subscriptions.len() {
+            self.check_subscriptions(wanted.len())?;
         }
         remove.iter().for_each(|filter| self.index.unsubscribed(client_id, filter));
         add.iter().for_each(|subscription| self.index.subscribed(client_id, subscription));
@@ -153,6 +158,23 @@ impl State {
             self.relieve_absent_members(applied);
         }
         Ok(Reply::Done)
+    }
+
+    /// Checks whether a session can grow to `count` subscriptions.
+    fn check_subscriptions(&self, count: usize) -> Result<(), Refusal> {
+        let max = self.mqtt_count_limit(MqttLimit::SessionSubscriptions);
+        let text = if count > max {
+            format!("a session has at most {max} subscriptions")
+        } else if self.core.feature_level >= MQTT_LIMITS_LEVEL && !self.has_room_for_subscriptions()
+        {
+            format!(
+                "{} subscriptions are stored already",
+                self.mqtt_limit(MqttLimit::Subscriptions)
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::LimitReached(text))
     }
 
     /// Records that a client has disconnected, and sets the time at which its session expires.
@@ -204,23 +226,45 @@ impl State {
         }
     }
 
-    /// Ends each session whose client has been disconnected for the session's entire expiry
-    /// interval.
+    const fn ends_in_batches(&self) -> bool {
+        self.core.feature_level >= SESSION_BATCHES_LEVEL
+    }
+
+    /// Ends sessions whose clients have been disconnected for their entire expiry interval. After
+    /// [`ENTRY_STEPS`], the rest is left to the next entries.
     pub(super) fn end_expired_sessions(&mut self, applied: &mut Applied) {
-        while let Some((_, client_id)) =
-            self.index.session_ends.get_min().filter(|(end, _)| *end <= self.core.ticks).cloned()
+        let mut steps = 0;
+        while (steps < ENTRY_STEPS || !self.ends_in_batches())
+            && let Some((_, client_id)) = self
+                .index
+                .session_ends
+                .get_min()
+                .filter(|(end, _)| *end <= self.core.ticks)
+                .cloned()
         {
+            steps += self.client_session(&client_id).map_or(1, ClientSession::steps);
             self.end_session(&client_id, applied);
         }
     }
 
     /// Ends every session that belongs to an MQTT account.
     pub(super) fn end_sessions_of(&mut self, account: &str, applied: &mut Applied) {
-        let all = self.index.sessions_of_account.range((account.to_owned(), String::new())..);
-        let owned = all.take_while(|(of, _)| of == account).map(|(_, client_id)| client_id.clone());
+        let owned = self.sessions_of(account).map(|session| session.client_id.clone());
         for client_id in owned.collect::<Vec<_>>() {
             self.end_session(&client_id, applied);
         }
+    }
+
+    pub(super) fn end_client_sessions(
+        &mut self,
+        names: &[String],
+        applied: &mut Applied,
+    ) -> Decision {
+        if !self.ends_in_batches() {
+            return Err(crate::levels::lacking(SESSION_BATCHES_LEVEL));
+        }
+        names.iter().for_each(|name| self.end_session(name, applied));
+        Ok(Reply::Done)
     }
 
     fn end_session(&mut self, client_id: &str, applied: &mut Applied) {

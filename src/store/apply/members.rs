@@ -12,7 +12,7 @@
 use mac::NodeId;
 
 use super::{Applied, Change, Decision};
-use crate::limits::{MEMBERS_MAX, RETURN_LEVEL, REVOKED_MAX};
+use crate::limits::{MEMBERS_MAX, MQTT_LIMITS_LEVEL, RETURN_LEVEL, REVOKED_MAX};
 use crate::{ClusterSettings, Member, MemberStatus, Nameplate, Refusal, Reply, State};
 
 /// The offset for the Raft IDs of new members. A member that is admitted by log entry `n` is
@@ -127,11 +127,14 @@ impl State {
         Ok(Reply::Done)
     }
 
-    pub(super) fn set_cluster_settings(&mut self, settings: ClusterSettings) -> Decision {
+    pub(super) fn set_cluster_settings(&mut self, settings: &ClusterSettings) -> Decision {
         if self.core.feature_level < RETURN_LEVEL {
             return Err(crate::levels::lacking(RETURN_LEVEL));
         }
-        self.core.settings = Some(settings);
+        if settings.mqtt_limits.is_some() && self.core.feature_level < MQTT_LIMITS_LEVEL {
+            return Err(crate::levels::lacking(MQTT_LIMITS_LEVEL));
+        }
+        self.core.settings = Some(settings.clone());
         Ok(Reply::Done)
     }
 

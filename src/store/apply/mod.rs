@@ -276,6 +276,7 @@ impl State {
             C::CloseClientSession { client_id, fence, end, expiry_s } => {
                 self.close_client_session(client_id, *fence, (*end, *expiry_s), applied)
             }
+            C::EndClientSessions(names) => self.end_client_sessions(names, applied),
             C::Subscribe { client_id, fence, add, remove } => {
                 self.subscribe(client_id, *fence, add, remove, applied)
             }
@@ -291,7 +292,7 @@ impl State {
             C::SetTimeBack(to) => self.set_time_back(*to),
             C::SkipNumbers(copied_at) => self.skip_numbers(*copied_at),
             C::Settled { node, index } => self.settle(*node, *index),
-            C::SetClusterSettings(settings) => self.set_cluster_settings(*settings),
+            C::SetClusterSettings(settings) => self.set_cluster_settings(settings),
             C::Dissolve { into, members } => self.dissolve(into, *members),
         }
     }

@@ -11,7 +11,6 @@ use sabotage::Bug;
 use super::Applied;
 use crate::{
     ClientSession, Marks, MqttSubscription, Pointer, Queued, ShareGroup, ShareStrategy, State,
-    is_shared,
 };
 
 impl State {
@@ -74,7 +73,7 @@ impl State {
         if session.queue.is_empty() || sabotage::planted(Bug::SharedNotHandedOn) {
             return;
         }
-        for share in session.subscriptions.keys().filter(|text| is_shared(text)) {
+        for share in session.shared_filters() {
             let heirs = self.heirs(&session, share, ends);
             let moves = |(_, place): &(&u64, &Queued)| {
                 let of_group = |marks: &Marks| marks.share.as_ref() == Some(share);
@@ -102,11 +101,13 @@ impl State {
         let own = self.mqtt_account(&session.account);
         let fits = |one: &&ClientSession| {
             one.client_id != session.client_id
-                && one.subscriptions.contains_key(share)
                 && own.zip(self.mqtt_account(&one.account)).is_some_and(|(a, b)| a.reads_like(b))
         };
+        let members = self.index.share_members.range((share.to_owned(), String::new())..);
+        let members = members.take_while(|(of, _)| of == share);
+        let members = members.filter_map(|(_, client_id)| self.client_session(client_id));
         let (present, absent): (Vec<_>, Vec<_>) =
-            self.client_sessions().filter(fits).partition(|one| self.is_present(one));
+            members.filter(fits).partition(|one| self.is_present(one));
         let mut heirs = if present.is_empty() && ends { absent } else { present };
         if self.share_strategy() != ShareStrategy::RoundRobin {
             // Give all the messages to a single subscriber, to preserve their order.

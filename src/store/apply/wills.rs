@@ -11,8 +11,10 @@ use clock::Duration;
 use mac::RequestId;
 
 use super::{Applied, Change, Decision};
-use crate::limits::{BROKER_LEVEL, WILL_BYTES_MAX, WILLS_MAX};
-use crate::{MqttAction, MqttMessage, MqttWill, Refusal, Reply, Stamp, State, client_id_in};
+use crate::limits::BROKER_LEVEL;
+use crate::{
+    MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State, client_id_in,
+};
 
 impl State {
     /// Returns the will message that is stored under the given MQTT session name.
@@ -52,10 +54,12 @@ impl State {
                 applied,
             )?;
         }
-        // If there is no room under `WILLS_MAX` or `WILL_BYTES_MAX`, the will message is not
-        // replicated. Only the client's node then stores it.
+        // If there is no room for it, the will message is not replicated. Only the client's node
+        // then stores it.
         let bytes = self.index.will_bytes + will.message.weight();
-        if self.wills.len() < WILLS_MAX && bytes <= WILL_BYTES_MAX {
+        if self.wills.len() < self.mqtt_count_limit(MqttLimit::Wills)
+            && bytes <= self.mqtt_limit(MqttLimit::WillBytes)
+        {
             self.index.will_bytes = bytes;
             self.wills.insert(client_id.clone(), Arc::new(will.clone()));
             applied.changes.push(Change::Will(client_id.clone()));

@@ -1,7 +1,7 @@
 //! Tests persistent MQTT sessions (ownership, queues and termination) and retained messages.
 
 use super::*;
-use crate::limits::{FEATURE_LEVEL, RETURN_LEVEL, SESSION_QUEUE_MAX, SUBSCRIPTIONS_MAX};
+use crate::limits::{FEATURE_LEVEL, RETURN_LEVEL, SESSION_QUEUE_MAX};
 use crate::{
     Change, ClusterSettings, MemberStatus, MqttMessage, MqttSubscription, Nameplate, Pointer,
     Queued,
@@ -337,6 +337,7 @@ fn the_last_value_of_a_topic_is_kept_until_an_empty_one() {
 #[test]
 fn retained_messages_are_bounded_in_bytes() {
     let mut log = Log::founded();
+    log.done(mqtt_limits::limit(crate::MqttLimit::RetainedBytes, 64 << 20));
     let large = vec![0; 7 << 20];
     for number in 0..9 {
         log.done(Command::PublishMessage(message(&number.to_string(), &large, 0, true)));
@@ -365,7 +366,7 @@ fn subscriptions_are_checked_replaced_and_bounded() {
     log.done(Command::Subscribe { client_id: client_id.clone(), fence, add: vec![], remove });
     log.done(Command::PublishMessage(message("a", b"x", 1, false)));
     assert_eq!(queue(&log, "c").len(), 1);
-    let add = (0..=SUBSCRIPTIONS_MAX).map(|number| wish(&number.to_string(), 1)).collect();
+    let add = (0..=10_000).map(|number| wish(&number.to_string(), 1)).collect();
     let many = Command::Subscribe { client_id, fence, add, remove: vec![] };
     assert!(matches!(log.refused(many), Refusal::LimitReached(_)));
 }

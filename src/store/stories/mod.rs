@@ -12,8 +12,10 @@ mod groups;
 mod import;
 mod late;
 mod model;
+mod mqtt_limits;
 mod registry;
 mod renew;
+mod retained;
 mod snapshots;
 mod time;
 

@@ -7,8 +7,8 @@ use clock::WallTime;
 use mac::NodeId;
 use mqtt::{TopicFilter, TopicName};
 use store::limits::{
-    CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX, RETAINED_MAX, RETURN_LEVEL, SESSION_QUEUE_MAX,
-    SUBSCRIPTIONS_MAX,
+    CLIENT_SESSIONS_MAX, LONG_QUEUE_MAX, MQTT_LIMITS_LEVEL, RETAINED_MAX, RETURN_LEVEL,
+    SESSION_QUEUE_MAX, SUBSCRIPTIONS_MAX,
 };
 use store::model::MqttScope;
 use store::{EventRow, MqttMessage, MqttSubscription, Pointer, Queued, Refusal, Reply, Retained};
@@ -119,6 +119,7 @@ impl Model {
         add: &[MqttSubscription],
         remove: &[String],
     ) -> Decision {
+        let most = if self.level >= MQTT_LIMITS_LEVEL { 10_000 } else { SUBSCRIPTIONS_MAX };
         let session = self.owned(client_id, fence)?;
         let mut wanted = session.subscriptions.clone();
         wanted.retain(|filter, _| !remove.contains(filter));
@@ -128,7 +129,7 @@ impl Model {
             need(is_plain, invalid())?;
             wanted.insert(filter.clone(), subscription.clone());
         }
-        need(wanted.len() <= SUBSCRIPTIONS_MAX, limit_reached())?;
+        need(wanted.len() <= most, limit_reached())?;
         session.subscriptions = wanted;
         DONE
     }
@@ -154,7 +155,8 @@ impl Model {
         let topic = TopicName::parse(&message.topic).map_err(|_| invalid())?;
         let empty = message.payload.is_empty();
         let replaces = self.retained.contains_key(&message.topic);
-        let has_room = empty || replaces || self.retained.len() < RETAINED_MAX;
+        let most = if self.level >= MQTT_LIMITS_LEVEL { 1_000_000 } else { RETAINED_MAX };
+        let has_room = empty || replaces || self.retained.len() < most;
         need(!message.retain || has_room, limit_reached())?;
         if message.retain {
             self.retained.remove(&message.topic);

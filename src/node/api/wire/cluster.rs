@@ -120,6 +120,58 @@ pub struct ClusterSettings {
     /// `round_robin`, `hash_topic`, `hash_clientid` or `sticky`. Omit this field to keep the
     /// current value.
     pub shared_strategy: Option<String>,
+    /// The most topics with a retained message.
+    pub max_retained_messages: Option<u64>,
+    /// The most bytes of all retained messages.
+    pub max_retained_bytes: Option<u64>,
+    /// The most persistent MQTT sessions, including other members of shared subscriptions.
+    pub max_sessions: Option<u64>,
+    /// The most subscriptions of all persistent sessions together.
+    pub max_subscriptions: Option<u64>,
+    /// The most subscriptions of one session, persistent or not.
+    pub max_session_subscriptions: Option<u64>,
+    /// While more messages wait for all persistent sessions, no queue grows beyond 1,000.
+    pub max_queued_messages: Option<u64>,
+    /// The most bytes of clients' messages that wait for all persistent sessions.
+    pub max_queued_bytes: Option<u64>,
+    /// The most messages that wait for one persistent session.
+    pub max_session_queued_messages: Option<u64>,
+    /// The most bytes of clients' messages that wait for one persistent session.
+    pub max_session_queued_bytes: Option<u64>,
+    /// The most wills that the cluster stores.
+    pub max_wills: Option<u64>,
+    /// The most bytes of all stored wills.
+    pub max_will_bytes: Option<u64>,
+}
+
+impl ClusterSettings {
+    /// The broker's limits, each with the name of its field.
+    pub(crate) const fn limits(
+        &mut self,
+    ) -> [(store::MqttLimit, &'static str, &mut Option<u64>); 11] {
+        use store::MqttLimit as L;
+        [
+            (L::RetainedMessages, "maxRetainedMessages", &mut self.max_retained_messages),
+            (L::RetainedBytes, "maxRetainedBytes", &mut self.max_retained_bytes),
+            (L::Sessions, "maxSessions", &mut self.max_sessions),
+            (L::Subscriptions, "maxSubscriptions", &mut self.max_subscriptions),
+            (
+                L::SessionSubscriptions,
+                "maxSessionSubscriptions",
+                &mut self.max_session_subscriptions,
+            ),
+            (L::QueuedMessages, "maxQueuedMessages", &mut self.max_queued_messages),
+            (L::QueuedBytes, "maxQueuedBytes", &mut self.max_queued_bytes),
+            (
+                L::SessionQueuedMessages,
+                "maxSessionQueuedMessages",
+                &mut self.max_session_queued_messages,
+            ),
+            (L::SessionQueuedBytes, "maxSessionQueuedBytes", &mut self.max_session_queued_bytes),
+            (L::Wills, "maxWills", &mut self.max_wills),
+            (L::WillBytes, "maxWillBytes", &mut self.max_will_bytes),
+        ]
+    }
 }
 
 /// The cluster members that one node is in contact with.

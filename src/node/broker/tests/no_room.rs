@@ -4,8 +4,6 @@
 //! it and there is still no room. A message that can never be stored must not trap its publisher in
 //! a loop of disconnects and retries.
 
-use store::limits::RETAINED_MAX;
-
 use super::*;
 
 /// Returns a fixture in which the cluster already stores the maximum number of retained messages.
@@ -31,7 +29,8 @@ fn full() -> Bench {
         let name = u128::try_from(1_000 + number).unwrap().to_le_bytes();
         Proposal { request: RequestId(name), command: Command::PublishMessage(message(number)) }
     };
-    bench.apply((0..RETAINED_MAX).map(proposal).collect());
+    bench.limit(store::MqttLimit::RetainedMessages, 10);
+    bench.apply((0..10).map(proposal).collect());
     bench.connect(1, config(Version::V311, "publisher").persistent(1));
     bench
 }

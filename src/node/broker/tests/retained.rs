@@ -119,15 +119,3 @@ fn a_jump_of_the_state_brings_what_was_retained_meanwhile() {
     bench.with(|broker, view| broker.handle_retained_since(view, &before));
     assert_eq!(bench.heard(1), ["new", ""]);
 }
-
-#[test]
-fn a_subscriber_gets_more_retained_messages_than_its_queue_holds() {
-    let mut bench = Bench::serving();
-    bench.connect(1, config(Version::V5, "reader"));
-    for number in 0..1_500 {
-        bench.say(1, &format!("plant/{number:04}"), &number.to_string(), Qos::AtLeastOnce, true);
-        bench.decide();
-    }
-    bench.subscribe(1, "plant/#");
-    assert!(bench.heard(1).into_iter().eq((0..1_500).map(|number| format!("{number} retained"))));
-}

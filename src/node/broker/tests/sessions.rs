@@ -24,6 +24,7 @@ fn one_subscription_too_many_is_refused_alone() {
         [(Version::V5, ReasonCode::QuotaExceeded), (Version::V311, ReasonCode::UnspecifiedError)]
     {
         let mut bench = Bench::serving();
+        bench.limit(store::MqttLimit::SessionSubscriptions, SUBSCRIPTIONS_MAX as u64);
         bench.connect(1, config(version, "listener").persistent(3_600));
         let filters: Vec<String> = (0..=SUBSCRIPTIONS_MAX).map(|n| format!("plant/{n}")).collect();
         let wanted: Vec<_> = filters.iter().map(|filter| (filter.as_str(), QOS1)).collect();
