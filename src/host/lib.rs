@@ -66,6 +66,7 @@ mod sockets;
 mod start;
 mod steward;
 pub mod storage;
+mod stream_inputs;
 mod streams;
 mod succession;
 mod turns;

@@ -27,6 +27,7 @@ use crate::raft::{self, Chunks, Content, MachineError, Outcome};
 use crate::rows::Ledger;
 use crate::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach};
 use crate::storage::{Batch, Op, StorageError};
+use crate::stream_inputs::StreamInputs;
 use crate::world::{Kept, World};
 
 /// Delay before retrying an event log read that failed because of a full disk.
@@ -44,6 +45,9 @@ pub(crate) struct NodeLoop<W: World> {
     pub(crate) people: People<W::Runtime>,
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
     pub(crate) events: Rx<W::Runtime, Event<W::Runtime>>,
+    pub(crate) streams: StreamInputs<OnceTx<W::Runtime, ()>>,
+    /// Whether another thread is decoding a snapshot. The next call of the log waits for that.
+    pub(crate) is_restoring: bool,
     pub(crate) told: Mailbox<W::Runtime, Told<W::Runtime>>,
     /// Reply channels for pending membership commands, keyed by request id.
     pub(crate) decisions: BTreeMap<RequestId, OnceTx<W::Runtime, Reply>>,
@@ -85,11 +89,30 @@ impl<W: World> NodeLoop<W> {
                 true
             }
             Call::Restore { chunks, answer: to } => {
-                let restored = read_state(chunks).and_then(|state| self.restore(state));
-                answer::<W::Runtime, _>(to, restored);
+                // Decoding a large state takes seconds, in which the node goes on with the old one.
+                self.is_restoring = true;
+                let local = self.local.clone();
+                detach::<W::Runtime>(async move {
+                    let read = W::Runtime::spawn_blocking(move || read_state(chunks)).await;
+                    let read = read.unwrap_or_else(|e| Err(MachineError { text: e.to_string() }));
+                    local.push(Local::Restored(read.map(Box::new), to));
+                });
                 true
             }
         }
+    }
+
+    /// Installs a snapshot that has been decoded, and lets the log go on.
+    pub(crate) fn install(
+        &mut self,
+        read: Result<Box<State>, MachineError>,
+        to: OnceTx<W::Runtime, Result<(), MachineError>>,
+    ) {
+        self.is_restoring = false;
+        let old = self.node.state().clone();
+        answer::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
+        // Freeing a large state takes long, too.
+        self.people.readers.read(move || drop(old));
     }
 
     /// Replaces the replicated state with the state from a snapshot. Snapshots do not contain
@@ -200,7 +223,7 @@ impl<W: World> NodeLoop<W> {
                         answer::<W::Runtime, _>(waiting, ());
                     }
                 }
-                Effect::Propose(proposal) => self.told.push(Told::Propose(Box::new(proposal))),
+                Effect::Propose(proposal) => self.propose(proposal),
                 Effect::Withdraw(request) => self.told.push(Told::Withdrawn(request)),
                 Effect::Tell { to, bytes } => {
                     if let Some(link) = self.peers.link(to) {
@@ -236,6 +259,11 @@ impl<W: World> NodeLoop<W> {
                 }
             }
         }
+    }
+
+    fn propose(&self, proposal: store::Proposal) {
+        let steps = self.node.state().steps_of(&proposal.command);
+        self.told.push(Told::Propose(Box::new(proposal), steps));
     }
 
     pub(crate) fn reply(&mut self, call: CallId, result: CallReply) {

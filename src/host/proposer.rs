@@ -52,6 +52,8 @@ type Leadership = (u64, u64);
 
 struct Item {
     proposal: Proposal,
+    /// The work of applying the proposal.
+    steps: usize,
     /// When the node's main loop first submitted the proposal.
     since: Instant,
     until: Instant,
@@ -101,7 +103,7 @@ struct Outstanding {
 }
 
 impl Outstanding {
-    fn push(&mut self, proposal: Proposal, now: Instant) {
+    fn push(&mut self, proposal: Proposal, steps: usize, now: Instant) {
         let until = now + PATIENCE;
         self.last += 1;
         // A proposal with this request id is already outstanding, so just extend its deadline.
@@ -112,7 +114,7 @@ impl Outstanding {
             return;
         }
         self.numbers.insert(proposal.request, self.last);
-        let item = Item { proposal, since: now, until, told: None, perhaps: false };
+        let item = Item { proposal, steps, since: now, until, told: None, perhaps: false };
         self.items.insert(self.last, item);
     }
 
@@ -159,11 +161,12 @@ impl Outstanding {
         };
         let (first, _) = self.items.range(upto + 1..).next()?;
         let mut lot = Lot { first: *first, last: *first, proposals: Vec::new() };
-        let mut bytes = 0;
+        let (mut bytes, mut steps) = (0, 0);
         for (number, item) in self.items.range_mut(lot.first..) {
             let size = store::proposal_size(&item.proposal);
             let full = lot.proposals.len() == PROPOSALS_PER_ENTRY || bytes + size > ENTRY_BYTES;
-            if full && !lot.proposals.is_empty() {
+            steps += item.steps;
+            if (full || steps > store::limits::ENTRY_STEPS) && !lot.proposals.is_empty() {
                 break;
             }
             bytes += size;
@@ -253,7 +256,7 @@ impl<W: World> Proposer<W> {
         let now = self.world.now().instant;
         for item in items {
             match item {
-                Told::Propose(proposal) => outstanding.push(*proposal, now),
+                Told::Propose(proposal, steps) => outstanding.push(*proposal, steps, now),
                 Told::Decided(requests) => {
                     let since = requests.into_iter().filter_map(|name| outstanding.settled(name));
                     since.for_each(|since| self.measured.decided(now.since(since)));
@@ -499,5 +502,24 @@ fn denial(error: &ProposeError) -> Denial {
         ProposeError::TooLarge { .. } | ProposeError::Stopped { .. } => {
             Denial::Because(error.to_string())
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use store::limits::ENTRY_STEPS;
+
+    use super::*;
+
+    #[test]
+    fn costly_proposals_are_spread_over_several_entries() {
+        let mut outstanding = Outstanding::default();
+        for (name, steps) in (0..).zip([1, ENTRY_STEPS - 1, 1, 5 * ENTRY_STEPS, 1, 1]) {
+            let command = store::Command::RaiseFeatureLevel(2);
+            let proposal = Proposal { request: RequestId([name; 16]), command };
+            outstanding.push(proposal, steps, Instant::ZERO);
+        }
+        let lots = core::iter::from_fn(|| outstanding.take_lot((1, 1), Instant::ZERO));
+        assert_eq!(lots.map(|lot| lot.proposals.len()).collect::<Vec<_>>(), [2, 1, 1, 2]);
     }
 }

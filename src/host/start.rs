@@ -235,6 +235,7 @@ impl<W: World> Newcomer<W> {
                  upgrade this node"
             );
         }
+        node.set_left(next == Some(Intent::Alone));
         Ok((Member { world, disk, peers, address, listed, formed, node }, next))
     }
 }
@@ -296,13 +297,11 @@ impl<W: World> Member<W> {
         desk: Arc<FrontDesk<W>>,
         next: Option<Intent>,
     ) -> Result<Handle<W>, StartError> {
-        let Self { world, disk, peers, address, listed, formed, mut node } = self;
-        node.set_left(next == Some(Intent::Alone));
+        let Self { world, disk, peers, address, listed, formed, node } = self;
         let Formed { identity, data_key } = formed;
-        let (machine, calls_of_log) = link::<W::Runtime>();
+        let ((machine, calls_of_log), (callers, people)) = (link::<W::Runtime>(), Callers::open());
         let (events_in, events) = queue::<W::Runtime, _>(EVENTS_MAX);
         let ((local, locals), (told_in, told)) = (mailbox(), mailbox());
-        let (callers, people) = Callers::open();
         let (first_failure, fatal) = watched::<W::Runtime, Option<Ended>>(None);
         let first_failure = Fatal::new(Mutex::new(first_failure));
         peers.set_members(&identity.contacts, []);
@@ -319,6 +318,8 @@ impl<W: World> Member<W> {
             people,
             local: local.clone(),
             events,
+            streams: crate::stream_inputs::StreamInputs::new(),
+            is_restoring: false,
             told: told_in.clone(),
             decisions: BTreeMap::new(),
             drains: Vec::new(),

@@ -1,6 +1,7 @@
 //! Handles accepted MQTT connections. Each MQTT connection has one reader task and one writer task.
 //! The reader task passes incoming bytes to the node's event loop, and the event loop passes
-//! outgoing bytes to the writer task.
+//! outgoing bytes to the writer task. A reader passes on its next read only when the event loop has
+//! handled the last one, so a fast client cannot fill the queue that gateways use, too.
 //!
 //! [`node::Node`] limits the number of outgoing bytes that can be queued for each client. To track
 //! a client's backlog, [`node::Node`] counts the bytes that it queues, and the writer task reports
@@ -22,7 +23,7 @@ use crate::message::local::{Event, Outgoing, Way};
 use crate::net::{Listener, Reader, Stream, Writer};
 use crate::runtime::{
     AsyncRuntime, MpscSender, Select2, Tx, WatchReceiver, WatchRx, WatchSender, WatchTx, detach,
-    watched,
+    once, watched,
 };
 use crate::world::{ReaderOf, StreamOf, World, WriterOf};
 
@@ -96,6 +97,7 @@ impl<W: World> Connections<W> {
         mut paused: WatchRx<W::Runtime, bool>,
     ) {
         let mut buffer = BytesMut::new();
+        let mut handled = None;
         loop {
             while *paused.borrow_and_update() {
                 let changed = W::Runtime::select2(ended.changed(), paused.changed()).await;
@@ -104,14 +106,22 @@ impl<W: World> Connections<W> {
             let read = W::Runtime::select2(ended.changed(), reader.read(&mut buffer, READ_MAX));
             let Select2::Second(Ok(1..)) = read.await else { break };
             let bytes = core::mem::take(&mut buffer).freeze();
-            if self.events.send(Event::Input(Input::StreamBytes { stream, bytes })).await.is_err() {
+            let (guard, next) = once::<W::Runtime, ()>();
+            if let Some(last) = handled.replace(next) {
+                let _ = last.await;
+            }
+            let event = Event::Stream(Input::StreamBytes { stream, bytes }, Some(guard));
+            if self.events.send(event).await.is_err() {
                 break;
             }
+        }
+        if let Some(last) = handled {
+            let _ = last.await;
         }
         self.open.fetch_sub(1, Ordering::Relaxed);
         // When the event loop receives `StreamClosed`, it drops its channel to the writer task. The
         // writer task then exits.
-        let _ = self.events.send(Event::Input(Input::StreamClosed { stream })).await;
+        let _ = self.events.send(Event::Stream(Input::StreamClosed { stream }, None)).await;
     }
 
     async fn write(
@@ -160,7 +170,7 @@ impl<W: World> Connections<W> {
                 }
             };
             let bytes = together.len();
-            let drained = Event::Input(Input::StreamDrained { stream, bytes });
+            let drained = Event::Stream(Input::StreamDrained { stream, bytes }, None);
             if !written || self.events.send(drained).await.is_err() {
                 return false;
             }

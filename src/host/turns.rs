@@ -3,11 +3,11 @@
 //! calls. The event loop first handles the timers that have expired. The event loop then applies
 //! committed Raft log entries. Applying the log has high priority, because the node cannot answer
 //! an uplink until it has applied the uplink's log entry. Next, the event loop handles inputs from
-//! background tasks and from other nodes. After that, the event loop handles inputs from gateways
-//! and MQTT clients. The event loop handles API calls last. The number of inputs per iteration is
-//! limited, so that the event loop does not miss its next deadline.
+//! background tasks and from other nodes. After that, the event loop handles inputs from gateways,
+//! and then those from MQTT clients. The event loop handles API calls last. The number of inputs
+//! per iteration is limited, so that the event loop does not miss its next deadline.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 
@@ -38,6 +38,8 @@ const APPLY_TIME: Duration = Duration::from_millis(2);
 /// How long one iteration of the event loop can spend on inputs from background tasks and other
 /// nodes. The limit keeps these inputs from delaying LoRaWAN frames.
 const LOCALS_TIME: Duration = Duration::from_millis(5);
+/// How long one iteration of the event loop can spend on inputs from MQTT clients.
+const STREAMS_TIME: Duration = Duration::from_millis(2);
 /// A time that is later than any deadline.
 const NO_DEADLINE: Instant = Instant::from_secs(u64::MAX / 4_000_000);
 
@@ -47,7 +49,8 @@ impl<W: World> NodeLoop<W> {
         loop {
             self.do_effects();
             self.load.rest(self.world.now().instant);
-            if self.locals.is_waiting() || self.people.line.is_waiting() {
+            if self.locals.is_waiting() || self.people.line.is_waiting() || !self.streams.is_empty()
+            {
                 give_way().await;
                 self.load.work(self.world.now().instant);
             } else if !self.wait().await {
@@ -63,8 +66,9 @@ impl<W: World> NodeLoop<W> {
     /// shut down.
     async fn wait(&mut self) -> bool {
         let deadline = self.node.poll_timeout().map_or(NO_DEADLINE, |(at, _)| at);
+        let (calls, is_restoring) = (&mut self.calls_of_log, self.is_restoring);
         let next = W::Runtime::select4(
-            self.calls_of_log.recv(),
+            async move { if is_restoring { pending().await } else { calls.recv().await } },
             self.events.recv(),
             W::Runtime::select2(self.locals.ready(), self.people.line.ready()),
             self.world.sleep_until(deadline),
@@ -92,6 +96,7 @@ impl<W: World> NodeLoop<W> {
             return false;
         }
         self.take_events();
+        self.take_streams();
         self.take_calls();
         true
     }
@@ -105,7 +110,9 @@ impl<W: World> NodeLoop<W> {
     }
 
     fn take_decisions(&mut self) -> bool {
-        while let Ok(call) = self.calls_of_log.try_recv() {
+        while !self.is_restoring
+            && let Ok(call) = self.calls_of_log.try_recv()
+        {
             let is_apply = matches!(call, Call::Apply { .. });
             if !self.decide(call) {
                 return false;
@@ -125,6 +132,7 @@ impl<W: World> NodeLoop<W> {
         if self.world.now().instant.since(*looked) >= APPLY_TIME {
             self.do_what_is_due();
             self.take_events();
+            self.take_streams();
             *looked = self.world.now().instant;
         }
     }
@@ -140,12 +148,13 @@ impl<W: World> NodeLoop<W> {
                 Local::ScanAgain(token, scan) => self.scan_later(token, scan),
                 Local::Decide(proposal, to) => {
                     self.decisions.insert(proposal.request, to);
-                    self.told.push(Told::Propose(Box::new(proposal)));
+                    self.told.push(Told::Propose(Box::new(proposal), 1));
                 }
                 Local::Heard { from, bytes } => {
                     self.unheard.fetch_sub(1, Ordering::Relaxed);
                     self.handle(Input::Peer { from, bytes });
                 }
+                Local::Restored(read, to) => self.install(read, to),
                 Local::Look(look) => look(self.node.state()),
                 Local::Join { target, cluster, discard_local } => {
                     self.leave_for(target, cluster, discard_local);
@@ -184,9 +193,28 @@ impl<W: World> NodeLoop<W> {
         }
     }
 
+    fn take_streams(&mut self) {
+        let begun = self.world.now().instant;
+        let mut last = begun;
+        for _ in 0..INPUTS_PER_TURN {
+            let Some((input, rest)) = self.streams.pop() else { break };
+            self.handle(input);
+            self.do_effects();
+            let now = self.world.now().instant;
+            if let Some(rest) = rest {
+                self.streams.put_back(rest, now.since(last));
+            }
+            last = now;
+            if now.since(begun) >= STREAMS_TIME {
+                break;
+            }
+        }
+    }
+
     fn handle_event(&mut self, event: Event<W::Runtime>) {
         match event {
             Event::Input(input) => self.handle(input),
+            Event::Stream(input, guard) => self.streams.push(input, guard),
             Event::StreamOpened { stream, origin, way } => {
                 self.ways.insert(stream, way);
                 self.handle(Input::StreamOpened { stream, origin });

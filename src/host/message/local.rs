@@ -15,6 +15,7 @@ use store::{Id, Proposal, Reply, RequestId, State};
 
 use super::peer::Answer;
 use crate::mailbox::Mailbox;
+use crate::raft::MachineError;
 use crate::runtime::{AsyncRuntime, OnceTx, WatchSender, WatchTx};
 
 /// A committed log entry.
@@ -69,6 +70,8 @@ pub(crate) enum Local<R: AsyncRuntime> {
         /// The message, in an encoding that only [`node::Node`] reads.
         bytes: Bytes,
     },
+    /// A snapshot has been decoded. The log waits at the channel until it is installed.
+    Restored(Result<Box<State>, MachineError>, OnceTx<R, Result<(), MachineError>>),
     /// Call this function with the current replicated state.
     Look(Box<dyn FnOnce(&State) + Send>),
     /// Archive this node's current data, and then join another cluster.
@@ -96,8 +99,9 @@ pub(crate) enum Local<R: AsyncRuntime> {
 
 /// A message to the proposer, the task that submits this node's proposals to the Raft leader.
 pub(crate) enum Told<R: AsyncRuntime> {
-    /// The main loop asks the proposer task to submit this proposal to the Raft leader.
-    Propose(Box<Proposal>),
+    /// The main loop asks the proposer task to submit this proposal to the Raft leader. The number
+    /// is the work of applying it: see [`State::steps_of`].
+    Propose(Box<Proposal>, usize),
     /// The cluster has committed the proposals with these request ids.
     Decided(Vec<RequestId>),
     /// The node has withdrawn the proposal with this request id.
@@ -127,6 +131,9 @@ pub(crate) enum Refused {
 pub(crate) enum Event<R: AsyncRuntime> {
     /// An input for [`node::Node`].
     Input(Input),
+    /// An input from an MQTT connection. The main loop drops the sender when it has handled the
+    /// input.
+    Stream(Input, Option<OnceTx<R, ()>>),
     /// The node has accepted a new MQTT connection.
     StreamOpened {
         /// Id of the new MQTT connection.
