@@ -62,21 +62,23 @@ cluster cluster-join a_node_joins_many_devices_under_load TERN_DEVICES=100000 TE
 cluster cluster-steady-1 steady_load TERN_NODES=1 TERN_RATE="$rate" TERN_SECONDS=30
 cluster cluster-steady-3 steady_load TERN_NODES=3 TERN_RATE="$rate" TERN_SECONDS=30
 
-# The released version and today's build in one cluster: up, back, and up again.
-released=a84e781
-old=$PWD/target/released-$released
+# Each released version and today's build in one cluster: up, back, and up again.
 build_released() {
   mkdir -p "$old" && git archive "$released" | tar -x -C "$old" &&
     cargo build --locked --release --bin tern --manifest-path "$old/Cargo.toml" \
       --target-dir "$old/target"
 }
 with_released() { # name tests
-  step "$1" env TERN_OLD="$old/target/release/tern" TERN_RELEASE="$PWD/target/release/tern" \
+  step "$1-$released" env TERN_OLD="$old/target/release/tern" \
+    TERN_RELEASE="$PWD/target/release/tern" \
     cargo test --locked -p tests --test main "$2" -- --ignored --nocapture --test-threads 1
 }
-step released build_released
-with_released released-again released::
-with_released cluster-upgrade cluster::upgrade::
+for released in 4138fc7 a84e781; do # versions 0.2.0 and 0.1.0
+  old=$PWD/target/released-$released
+  step "released-$released" build_released
+  with_released released-again released::
+  with_released cluster-upgrade cluster::upgrade::
+done
 step broker-limits cargo test --locked -p node --lib the_default_limits -- --ignored
 step installed deploy/installed.sh
 step first-starts env TERN_ROUNDS=50 cargo test --locked -p tests --test main -- \

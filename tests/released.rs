@@ -8,9 +8,9 @@
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{TcpStream, UdpSocket};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -18,14 +18,34 @@ use lorawan::{Aes, DataMessage, Direction, FCtrl, Frame, Key};
 use mqtt::{Client, ClientConfig, ClientEvent, Qos, Version};
 use serde_json::{Value, json};
 use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
+use tests::process::plain;
 use tests::talker::Talker;
 use tests::traffic::{self, Traffic, TrafficConfig};
+use tests::wall_clock::WallClock;
 use tests::{Tern, eventually};
 
 /// API fields that describe the current state of a gateway's connection. The server does not
 /// persist a gateway's connection state, so a server restart changes these fields.
 const LIVE: [&str; 3] = ["pullAge", "state", "lastSeenAt"];
 const SOON: Duration = Duration::from_secs(20);
+const BINARY: &str = env!("CARGO_BIN_EXE_tern-under-test");
+/// The feature level of version 0.2.0.
+const LEVEL_9: u32 = 9;
+
+/// Returns the path of a released program, which `deploy/soak.sh` builds, and its feature level.
+pub(crate) fn released_program() -> (PathBuf, u32) {
+    let path = PathBuf::from(std::env::var_os("TERN_OLD").expect("TERN_OLD is set"));
+    let version = String::from_utf8(plain(&path).arg("--version").output().unwrap().stdout);
+    match version.unwrap().trim() {
+        "tern 0.1.0" => (path, RELEASED_LEVEL),
+        "tern 0.2.0" => (path, LEVEL_9),
+        other => panic!("{other} is no released version"),
+    }
+}
+
+fn data(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("data/released").join(name)
+}
 
 /// Checks that the API returns the same values after the upgrade as before. The first argument is
 /// the API response that the previous release of Tern gave before the upgrade. The second argument
@@ -69,19 +89,22 @@ struct Released {
 }
 
 impl Released {
+    fn prepare(name: &str) -> Self {
+        let then = std::fs::read_to_string(data(&format!("{name}.json"))).unwrap();
+        let tern = Tern::prepare(BINARY.as_ref(), "EU868", &[]);
+        Self { tern, then: serde_json::from_str(&then).unwrap() }
+    }
+
     fn open(name: &str) -> Self {
-        let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("data/released");
-        let then = std::fs::read_to_string(data.join(format!("{name}.json"))).unwrap();
-        let binary = env!("CARGO_BIN_EXE_tern-under-test").as_ref();
-        let mut tern = Tern::prepare(binary, "EU868", &[]);
-        std::fs::create_dir(tern.data()).unwrap();
+        let mut released = Self::prepare(name);
+        std::fs::create_dir(released.tern.data()).unwrap();
         let unpack = Command::new("tar")
-            .args(["-xzf", data.join(format!("{name}.tar.gz")).to_str().unwrap()])
-            .args(["--no-same-owner", "-C", tern.data().to_str().unwrap()])
+            .args(["-xzf", data(&format!("{name}.tar.gz")).to_str().unwrap()])
+            .args(["--no-same-owner", "-C", released.tern.data().to_str().unwrap()])
             .status();
         assert!(unpack.unwrap().success(), "tar unpacks {name}");
-        tern.start_again();
-        Self { tern, then: serde_json::from_str(&then).unwrap() }
+        released.tern.start_again();
+        released
     }
 
     fn text(&self, pointer: &str) -> &str {
@@ -227,7 +250,7 @@ impl Released {
         self.client_gets(anew, Some("state/#"), &retained);
     }
 
-    fn check(mut self) {
+    fn check(&mut self) {
         self.answers_the_same();
         self.lets_the_same_people_in();
         self.delivers_what_waited();
@@ -241,6 +264,47 @@ impl Released {
 
     fn level(&self) -> Value {
         self.tern.json(&["cluster", "upgrade", "status"])["featureLevel"].take()
+    }
+
+    fn finish_the_upgrade_from(&self, level: u32) {
+        assert_eq!(self.level(), level);
+        self.tern.ok(&["cluster", "upgrade", "finish"]);
+        assert_eq!(self.level(), FEATURE_LEVEL);
+    }
+
+    fn client(&self, user: &str, id: &str) -> ClientConfig {
+        let password = self.text(&format!("/mqttPasswords/{user}"));
+        ClientConfig::new(Version::V311, id).account(user, password)
+    }
+
+    /// Checks the parts of the broker that feature level 2 could not store.
+    ///
+    /// * `wills`: the wills that the end of the released server has caused.
+    fn keeps_rules_groups_and_wills(&self, wills: &[&str]) {
+        let connect = |config: ClientConfig| Talker::connect(self.tern.mqtt(), &config);
+        let mut imported = connect(self.client("moved", "moved"));
+        imported.subscribe("state/door", Qos::AtLeastOnce).unwrap();
+        assert_eq!(imported.take(1), ["open"]);
+
+        let mut writer = connect(self.client("home", "writer"));
+        writer.subscribe("plant/#", Qos::AtLeastOnce).unwrap();
+        let mut pump = connect(
+            ClientConfig::new(Version::V5, "p1")
+                .account("pumps", self.text("/mqttPasswords/pumps")),
+        );
+        for topic in ["plant/p1/set", "plant/p2/level", "plant/p1/level"] {
+            pump.publish(topic, topic, Qos::AtLeastOnce).unwrap();
+        }
+        assert_eq!(writer.take(1), ["plant/p1/level"]);
+
+        let mut worker = connect(self.client("home", "worker").persistent(0));
+        writer.publish("jobs/2", "new job", Qos::AtLeastOnce).unwrap();
+        assert_eq!(worker.take(2), ["waiting job", "new job"]);
+
+        let mut watcher = connect(self.client("home", "watcher").persistent(0));
+        assert_eq!(watcher.take(wills.len()), wills);
+        writer.publish("wills/end", "no more", Qos::AtLeastOnce).unwrap();
+        assert_eq!(watcher.take(1), ["no more"]);
     }
 
     /// Checks that an MQTT session expires on time, even if nothing else is written to the Raft
@@ -290,7 +354,8 @@ fn the_feature_level_of_the_released_version_stays_until_the_finish() {
 #[test]
 #[ignore = "needs the released program: deploy/soak.sh builds it"]
 fn the_released_version_runs_again_until_the_finish() {
-    let mut released = Released::open("stopped");
+    let (program, level) = released_program();
+    let mut released = Released::open(if level == LEVEL_9 { "level-9/stopped" } else { "stopped" });
     released.goes_on_with_a_device();
     released.ends_a_session_in_time();
     let config = TrafficConfig {
@@ -317,7 +382,7 @@ fn the_released_version_runs_again_until_the_finish() {
     eventually("more uplinks", SOON, || (load.ledger().sent.len() > sent + 200).then_some(()));
     released.tern.kill();
     drop(load);
-    released.tern.use_binary(std::env::var_os("TERN_OLD").expect("TERN_OLD is set").as_ref());
+    released.tern.use_binary(&program);
     released.tern.start_again();
     let events = released.tern.ok(&["events", "--after", "0", "--json"]);
     assert!(events.contains("/event/join") && events.contains("device-6"), "{events}");
@@ -334,4 +399,45 @@ fn a_folder_of_the_released_version_that_was_stopped_opens_whole() {
 #[test]
 fn a_folder_of_the_released_version_that_was_killed_opens_whole() {
     Released::open("killed").check();
+}
+
+#[test]
+fn a_stopped_folder_of_level_9_is_whole_after_the_upgrade_is_finished() {
+    let mut released = Released::open("level-9/stopped");
+    released.answers_the_same();
+    released.finish_the_upgrade_from(LEVEL_9);
+    released.keeps_rules_groups_and_wills(&[]);
+    released.check();
+}
+
+#[test]
+fn a_killed_folder_of_level_9_is_whole_before_the_upgrade_is_finished() {
+    let mut released = Released::open("level-9/killed");
+    released.keeps_rules_groups_and_wills(&["gone"]);
+    released.check();
+    released.finish_the_upgrade_from(LEVEL_9);
+}
+
+#[test]
+fn a_backup_of_level_9_is_restored_whole() {
+    let mut released = Released::prepare("level-9/killed");
+    // A restore ends the devices' sessions if the backup is older than a week.
+    let now = i64::try_from(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs()).unwrap();
+    let clock = WallClock::ahead_by(released.then["backedUpAt"].as_i64().unwrap() + 60 - now);
+    let mut restore = plain(BINARY.as_ref());
+    restore.arg("restore").arg(data("level-9/backup.bak")).arg("--data").arg(released.tern.data());
+    restore.env("TERN_PASSPHRASE", released.text("/passphrase")).envs(clock.environment());
+    let output = restore.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    released.tern.use_clock(&clock);
+    released.tern.start_again();
+    released.keeps_rules_groups_and_wills(&[]);
+    released.answers_the_same();
+    released.lets_the_same_people_in();
+    released.delivers_what_waited();
+    // A restore skips 4,096 downlink frame counters.
+    let session = &mut released.then["answers"]["/api/devices/70b3d57ed0001234/activation"];
+    session["deviceActivation"]["nFCntDown"] = json!(4_096);
+    released.goes_on_with_a_device();
+    released.finish_the_upgrade_from(LEVEL_9);
 }

@@ -1,12 +1,12 @@
-//! Tests rolling upgrades from the last Tern release (the old version) to the current build (the
+//! Tests rolling upgrades from a Tern release (the old version) to the current build (the
 //! new version) under load. Each test upgrades the cluster, downgrades it and upgrades it again.
 //! The test then makes the upgrade permanent with `tern cluster upgrade finish`.
 //!
-//! The old version of Tern sends each downlink on the RF chain that received the uplink, but the
-//! test's gateways cannot transmit on that chain. Some downlinks are therefore lost while nodes run
-//! the old version of Tern, and the printed statistics reflect this.
+//! Version 0.1.0 sends each downlink on the RF chain that received the uplink, but the test's
+//! gateways cannot transmit on that chain. Some downlinks are therefore lost while nodes run that
+//! version, and the printed statistics reflect this.
 //!
-//! * `TERN_OLD`: path to the binary of the old version, which `deploy/soak.sh` builds.
+//! * `TERN_OLD`: path to the binary of the old version; `deploy/soak.sh` builds each release.
 //! * `TERN_RELEASE`: path to an optimized build of the new version, which the tests run instead of
 //!   the debug build.
 //!
@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use mqtt::{ClientConfig, Qos, Version};
 use serde_json::{Value, json};
-use store::limits::{FEATURE_LEVEL, RELEASED_LEVEL};
+use store::limits::{BROKER_LEVEL, FEATURE_LEVEL, RELEASED_LEVEL};
 use tests::balancer::{Balancer, Target};
 use tests::fleet::{FleetConfig, Uplink};
 use tests::talker::Talker;
@@ -30,6 +30,7 @@ use tests::{Tern, eventually};
 
 use super::kills::{Stage, identity, number};
 use super::{SOON, members_are, name, prepared, refused, reproduce};
+use crate::released::released_program;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leader {
@@ -37,13 +38,12 @@ enum Leader {
     Last,
 }
 
-/// How the uplinks reach the nodes. The old version of Tern loses its uncommitted uplinks when it
-/// is stopped with SIGTERM.
+/// How the uplinks reach the nodes. Version 0.1.0 loses its uncommitted uplinks when it is stopped
+/// with SIGTERM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// Each uplink reaches one node through a load balancer. The old version does not shut down
-    /// gracefully. Before stopping a node that runs the old version, the test takes the node out of
-    /// the load balancer and runs `tern drain`.
+    /// Each uplink reaches one node through a load balancer. Before stopping a node of version
+    /// 0.1.0, the test takes the node out of the load balancer and runs `tern drain`.
     Balancer,
     /// Each uplink is received by two gateways that are connected to different nodes. The test
     /// stops nodes with SIGTERM, without draining them first.
@@ -60,7 +60,7 @@ impl Build {
     fn path(self) -> PathBuf {
         let new = || env!("CARGO_BIN_EXE_tern-under-test").into();
         match self {
-            Self::Old => std::env::var_os("TERN_OLD").expect("TERN_OLD is set").into(),
+            Self::Old => released_program().0,
             Self::New => std::env::var_os("TERN_RELEASE").map_or_else(new, PathBuf::from),
         }
     }
@@ -69,6 +69,8 @@ impl Build {
 struct Rolling {
     stage: Stage,
     builds: [Build; 3],
+    /// The feature level of the old version.
+    old_level: u32,
     leader: Leader,
     rate: u32,
     devices: u32,
@@ -107,7 +109,8 @@ impl Rolling {
             without_defaults(event);
         });
         stage.wait_delivered(rate);
-        Self { stage, builds: [Build::Old; 3], leader, rate, devices, repeats, balancer }
+        let old_level = released_program().1;
+        Self { stage, builds: [Build::Old; 3], old_level, leader, rate, devices, repeats, balancer }
     }
 
     /// Picks a node that is not yet running `build`, stops that node, and returns its index.
@@ -115,9 +118,9 @@ impl Rolling {
         let leader = self.stage.leader(0);
         let others = (0..3).filter(|node| self.builds[*node] != build);
         let node = others.min_by_key(|node| (*node == leader) == (self.leader == Leader::Last))?;
-        if let Some(balancer) = self.balancer.as_ref().filter(|_| self.builds[node] == Build::Old) {
-            // After `tern drain`, a node that runs the old version drops any further uplinks that
-            // it receives.
+        let needs_drain = self.builds[node] == Build::Old && self.old_level == RELEASED_LEVEL;
+        if let Some(balancer) = self.balancer.as_ref().filter(|_| needs_drain) {
+            // After `tern drain`, a node of version 0.1.0 drops any further uplinks.
             balancer.take_out(Some(node));
             self.stage.wait_delivered(self.rate);
             self.stage.nodes[node].ok(&["drain"]);
@@ -153,16 +156,15 @@ impl Rolling {
         }
     }
 
-    /// Checks that a mixed-version cluster rejects `tern cluster upgrade finish` and
-    /// `tern cluster cookie rotate`. Each error message must name a member that runs the old
-    /// version.
+    /// Checks that a mixed-version cluster rejects `tern cluster upgrade finish`, and with version
+    /// 0.1.0 also `tern cluster cookie rotate`. Each error message must name a member that runs the
+    /// old version.
     fn mixed_versions_refuse(&self) {
         let place = |build| self.builds.iter().position(|one| *one == build);
         let (Some(new), Some(old)) = (place(Build::New), place(Build::Old)) else { return };
         let old = name(u8::try_from(old + 1).unwrap());
-        for (command, reason) in
-            [(["upgrade", "finish"], "older"), (["cookie", "rotate"], "cannot")]
-        {
+        let rotate = (self.old_level == RELEASED_LEVEL).then_some((["cookie", "rotate"], "cannot"));
+        for (command, reason) in [(["upgrade", "finish"], "older")].into_iter().chain(rotate) {
             eventually("the refusal names the old member", SOON, || {
                 let said = refused(&self.stage.nodes[new], &["cluster", command[0], command[1]]);
                 (said.contains(&old) && said.contains(reason)).then_some(())
@@ -180,7 +182,7 @@ impl Rolling {
         // that the snapshot covers. Write more than 1,000 entries, so that the stopped node cannot
         // catch up without the snapshot.
         (0..30).for_each(|_| self.stage.wait_delivered(50));
-        use_what_is_new(node);
+        use_what_is_new(node, self.old_level);
         self.stage.wait_delivered(5 * self.rate);
         self.start(away, Build::Old);
         let log = self.stage.nodes[away].log();
@@ -190,7 +192,7 @@ impl Rolling {
     /// Finalizes the upgrade, and checks that the old version then refuses to run.
     fn finish(&mut self) {
         let node = &self.stage.nodes[0];
-        assert_eq!(node.json(&["cluster", "upgrade", "status"])["featureLevel"], RELEASED_LEVEL);
+        assert_eq!(node.json(&["cluster", "upgrade", "status"])["featureLevel"], self.old_level);
         self.stage.nodes[2].stop();
         eventually("the member is missed", SOON, || {
             let status = self.stage.nodes[0].json(&["cluster", "upgrade", "status"]);
@@ -260,7 +262,7 @@ impl Rolling {
 }
 
 /// Removes an event's default-valued fields. The current build of Tern includes default-valued
-/// fields in its events, but the previous release omits them. Removing these fields makes events
+/// fields in its events, but version 0.1.0 omits them. Removing these fields makes events
 /// from the two versions comparable.
 fn without_defaults(event: &mut Value) {
     let defaults = [json!(false), json!(0), json!(""), json!({}), json!("CLASS_A")];
@@ -273,7 +275,7 @@ fn without_defaults(event: &mut Value) {
 /// Tries to use features of the new version before the upgrade is finalized. The cluster must not
 /// store any of the new fields yet, because the old version cannot read them. The function then
 /// writes enough data to trigger a snapshot.
-fn use_what_is_new(node: &Tern) {
+fn use_what_is_new(node: &Tern, level: u32) {
     let change = |path: &str, pointer: &str, value: Value| {
         let mut object = node.call("GET", path, "").1;
         *object.pointer_mut(pointer).unwrap() = value;
@@ -282,8 +284,13 @@ fn use_what_is_new(node: &Tern) {
     };
     change("/api/gateways/0016c001ff200000", "/gateway/location", json!({"latitude": 52.5}));
     change("/api/device-profiles/load", "/deviceProfile/allowRoaming", json!(true));
-    let said = refused(node, &["mqtt-user", "add", "pumps", "--rule", "allow all plant/#"]);
-    assert!(said.contains("tern cluster upgrade finish"), "{said}");
+    let with_rule = ["mqtt-user", "add", "pumps", "--rule", "allow all plant/#"];
+    if level < BROKER_LEVEL {
+        let said = refused(node, &with_rule);
+        assert!(said.contains("tern cluster upgrade finish"), "{said}");
+    } else {
+        node.ok(&with_rule);
+    }
     let account = node.json(&["mqtt-user", "add", "writer", "--all", "--publish"]);
     let config = ClientConfig::new(Version::V5, "writer")
         .account("writer", account["password"].as_str().unwrap())
