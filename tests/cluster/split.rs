@@ -174,6 +174,9 @@ fn autoclean_runtime() {
     let is = |node: &Tern, status: &str| (status_of(node, 3)? == status).then_some(());
     eventually("n3 is cleaned", SOON, || is(&nodes[0], "cleaned"));
     assert!(since.elapsed() >= Duration::from_secs(3), "{:?}", since.elapsed());
+    let status = nodes[0].ok(&["cluster", "status"]);
+    let lists = "Cluster status: [{running_nodes,['n1@127.0.0.1','n2@127.0.0.1']}]\n";
+    assert!(status.starts_with(lists) && status.contains("cleaned"), "{status}");
     let (_, feed) = nodes[1].call("GET", "/api/v1/cluster/events?after=0", "");
     assert!(feed["events"].as_array().unwrap().iter().any(|one| one["event"] == "cleaned"));
     nodes[2].start_again();

@@ -354,7 +354,8 @@ fn remove(node: &str, client: &Client, out: &Out) -> Result<(), CliError> {
     match answer["state"].as_str() {
         Some("ignored") => out.done(message, &answer),
         Some("done") => {
-            if names(&before, false).iter().any(|one| answer["node"] == json!(one)) {
+            let mut members = before["members"].as_array().into_iter().flatten();
+            if members.any(|one| one["name"] == answer["node"] && one["running"] == json!(false)) {
                 eprintln!("note: {MAY_HAVE_FRAMES}");
             }
             finish(REMOVED, &client.get("/api/v1/cluster")?, out)
@@ -386,9 +387,10 @@ fn advise(info: &Value) {
     }
 }
 
+/// Returns the running or the stopped nodes. As in EMQX, a cleaned member is in neither list.
 fn names(info: &Value, running: bool) -> Vec<String> {
     let all = info["members"].as_array().into_iter().flatten();
-    let wanted = all.filter(|one| one["running"] == json!(running));
+    let wanted = all.filter(|one| one["running"] == json!(running) && one["status"] != "cleaned");
     let mut names: Vec<_> = wanted.filter_map(|one| one["name"].as_str()).map(clean).collect();
     names.sort();
     names
