@@ -12,7 +12,7 @@ FUZZ_SECONDS ?= 600
 SECONDS ?= 600
 FILE ?= tests/data/cases/network_server_cases.json
 FUZZ_TARGETS := phy_payload mac_commands semtech_udp mqtt_packet commands device_file scenario \
-  peer_frames peer_messages beacon
+  peer_frames peer_messages beacon config_file
 # These tests start many nodes and mostly wait for them. They run side by side, and apart from the
 # tests that measure receive windows.
 WAITING := cluster::discovery:: deploy::

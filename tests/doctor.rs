@@ -139,7 +139,7 @@ fn before_the_first_start_the_doctor_finds_wrong_settings_and_taken_ports() {
 
     patient.examine(&["listen.htp=1"]).failures(1).says("failure", "settings", &["listen.http"]);
     let report = Report::of(patient.command(&[]).env_remove("TERN_REGION"));
-    report.failures(1).says("failure", "settings", &["--region"]).says("ok", "port", &[]);
+    report.failures(0).says("ok", "settings", &[]).says("ok", "port", &[]);
     let report = patient.examine(&["storage.reserve=99999999GiB"]);
     report.failures(1).says("failure", "disk-space", &["storage.reserve"]);
     let report = patient.examine(&["listen.https=127.0.0.1:0"]);

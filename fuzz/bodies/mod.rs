@@ -9,6 +9,7 @@
 
 pub mod beacon;
 pub mod commands;
+pub mod config_file;
 pub mod device_file;
 pub mod mac_commands;
 pub mod mqtt_packet;
@@ -23,9 +24,10 @@ pub mod semtech_udp;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 11] = [
     ("beacon", beacon::run),
     ("commands", commands::run),
+    ("config_file", config_file::run),
     ("device_file", device_file::run),
     ("mac_commands", mac_commands::run),
     ("mqtt_packet", mqtt_packet::run),

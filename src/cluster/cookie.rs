@@ -3,7 +3,8 @@
 //! Any node that knows this shared secret can join the cluster. An attacker can record a handshake
 //! and then guess the cookie offline. To defeat offline guessing, a node refuses to start with a
 //! well-known or guessable cluster cookie. When a cluster cookie is rejected, the error message
-//! names the command that generates a strong cookie.
+//! names the command that generates a strong cookie. The one exception is a cookie that Erlang has
+//! made: it is accepted with a warning, so that an existing `.erlang.cookie` keeps working.
 
 use core::fmt::Write as _;
 
@@ -12,8 +13,21 @@ pub const COOKIE_BITS_MIN: u32 = 128;
 /// Maximum length of a cluster cookie, in bytes.
 pub const COOKIE_LEN_MAX: usize = 1_024;
 
+/// The warning about a cookie for which [`is_from_erlang`] holds.
+pub const ERLANG_COOKIE_IS_WEAK: &str = "the cookie is weak: it looks like one that Erlang made, \
+    and Erlang draws its 20 letters from at most 36 random bits";
+/// The advice that goes with [`ERLANG_COOKIE_IS_WEAK`].
+pub const ERLANG_COOKIE_ADVICE: &str =
+    "when all nodes have joined, replace it with `tern cluster cookie rotate`";
+/// Length of a cookie that Erlang makes (`create_cookie` in `lib/kernel/src/auth.erl` of the
+/// erlang/otp repository).
+const ERLANG_COOKIE_LEN: usize = 20;
+/// Among 20 random letters, fewer than one is predictable on average. More than this many mean
+/// that a person has typed a pattern.
+const ERLANG_PREDICTABLE_MAX: usize = 5;
+
 /// Well-known cluster cookies, in lowercase, taken from software defaults and tutorial examples.
-const KNOWN: [&str; 28] = [
+const KNOWN: [&str; 30] = [
     "admin",
     "changeme",
     "changeit",
@@ -37,8 +51,10 @@ const KNOWN: [&str; 28] = [
     "rabbitmq",
     "rabbitmqcookie",
     "secret",
+    "secret123",
     "secret7",
     "secretcookie",
+    "secure_random_string",
     "tern",
     "test",
     "vernemq",
@@ -101,6 +117,22 @@ pub fn judge_cookie(text: &str) -> Result<(), CookieError> {
         bits if bits < COOKIE_BITS_MIN => Err(CookieError::Weak { bits }),
         _ => Ok(()),
     }
+}
+
+/// Checks a cookie that a node is given to start with. Unlike [`judge_cookie`], which guards the
+/// new cookie of a rotation, this also accepts a cookie that Erlang has made.
+pub fn judge_given_cookie(text: &str) -> Result<(), CookieError> {
+    if is_from_erlang(text) { Ok(()) } else { judge_cookie(text) }
+}
+
+/// Whether `text` has the form of a cookie that Erlang has made: 20 capital letters without a
+/// pattern.
+pub fn is_from_erlang(text: &str) -> bool {
+    if text.len() != ERLANG_COOKIE_LEN || !text.bytes().all(|byte| byte.is_ascii_uppercase()) {
+        return false;
+    }
+    let chars: Vec<char> = text.chars().collect();
+    (0..chars.len()).filter(|at| is_predictable(&chars, *at)).count() <= ERLANG_PREDICTABLE_MAX
 }
 
 /// Generates a cluster cookie of 64 hexadecimal digits from 32 random bytes.
@@ -246,6 +278,12 @@ mod tests {
         }
 
         #[test]
+        fn a_cookie_of_erlang_starts_a_node_but_is_no_goal_of_a_rotation(text in "[A-Z]{20}") {
+            prop_assert_eq!(judge_given_cookie(&text), Ok(()), "{}", text);
+            prop_assert!(judge_cookie(&text).is_err());
+        }
+
+        #[test]
         fn any_text_is_judged(text: String) {
             let _ = judge_cookie(&text);
         }
@@ -270,6 +308,9 @@ mod tests {
             "emqsecretcookieemqsecretcookieemqsecretcookieemqsecretcookie",
             "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef",
             "Tr0ub4dor&3",
+            "AAAAAAAAAAAAAAAAAAAA",
+            "ABCDEFGHIJKLMNOPQRST",
+            "COOKIECOOKIECOOKIECO",
             "12345678901234567890123456789012345678901234567890",
             "äöüäöüäöüäöü",
             // Fifteen random bytes in hexadecimal: 120 bits of entropy, just short of the
@@ -277,7 +318,7 @@ mod tests {
             "9f86d081884c7d659a2feaa0c55ad0",
         ];
         for text in table {
-            let verdict = judge_cookie(text);
+            let verdict = judge_given_cookie(text);
             assert!(matches!(verdict, Err(CookieError::Weak { .. })), "{text:?}: {verdict:?}");
         }
     }

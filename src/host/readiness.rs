@@ -19,6 +19,7 @@ use crate::desk::Office;
 use crate::identity::Intent;
 use crate::message::local::{CallReply, said};
 use crate::peer::Peers;
+use crate::peer::link::Line;
 use crate::room::Disks;
 use crate::world::{Kept, World};
 
@@ -66,6 +67,26 @@ pub const fn reason(state: NodeState) -> &'static str {
     }
 }
 
+/// Names the members to which this node has no link, as the end of a [`reason`].
+fn unreached<W: World>(peers: &Peers<W>) -> String {
+    let own = peers.hello().raft_id;
+    let others = peers.contacts().into_iter().filter(|one| Some(one.raft_id) != own);
+    let named: Vec<String> = others
+        .filter_map(|one| match peers.link(one.raft_id)?.now() {
+            Line::Down(why) => Some(format!("{} ({why})", one.name)),
+            Line::Up { .. } | Line::Removed => None,
+        })
+        .collect();
+    if named.is_empty() {
+        return String::new();
+    }
+    format!(
+        ". Not reached: {}. Start these nodes, or open the way to them; if they are lost for good, \
+         see `tern cluster recover`",
+        named.join(", ")
+    )
+}
+
 impl<W: World> Office<W> {
     /// Returns whether this node is out of service after leaving its cluster. After leaving its
     /// cluster, a node becomes ready again as soon as it is back in use. It is in use if it has a
@@ -96,7 +117,9 @@ impl<W: World> Office<W> {
         }
         let full = (state == NodeState::DiskFull).then(|| Disks::look::<W>(&self.consensus, peers));
         let named = full.and_then(|disks| disks.advice());
-        named.unwrap_or_else(|| reason(state).to_owned())
+        let waits = matches!(state, NodeState::Starting | NodeState::NoQuorum);
+        let missing = if waits { unreached(peers) } else { String::new() };
+        named.unwrap_or_else(|| format!("{}{missing}", reason(state)))
     }
 
     /// Updates the readiness status in an API response with facts that only the I/O layer knows.

@@ -1,4 +1,4 @@
-//! Reads the settings of `tern serve` from a TOML file, then from the environment, then from the
+//! Reads the settings of `tern serve` from a file, then from the environment, then from the
 //! command line. A value from a later source overrides a value from an earlier source.
 //!
 //! Every setting has one dotted name, like `listen.http`. The configuration file, the option
@@ -8,12 +8,16 @@
 
 mod containers;
 mod discovery;
+mod eliasdb;
+mod erl;
+pub mod file;
 mod mqtt;
 mod peers;
 mod tls;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::io::{ErrorKind, Read as _};
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -22,7 +26,7 @@ use lorawan::{NetId, Region};
 use mac::ChannelSet;
 use node::reading::{self, duration};
 use node::rules::{HealMode, Rules, read_autoclean};
-use toml::Value;
+use tracing::level_filters::LevelFilter;
 
 use crate::run::ServeSettings;
 pub use crate::settings::NAMES;
@@ -30,8 +34,6 @@ pub use crate::settings::NAMES;
 /// The `TERN_` environment variables that are not node settings. The CLI reads these variables.
 const OTHER_VARIABLES: [&str; 5] =
     ["TERN_CONFIG", "TERN_URL", "TERN_TOKEN", "TERN_JSON", "TERN_PASSPHRASE"];
-/// Maximum size of a configuration file, in bytes.
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The reason why a configuration is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,15 +73,6 @@ pub enum ConfigError {
          node.host"
     )]
     NoAddress,
-    /// The configuration does not specify a LoRaWAN region.
-    #[error(
-        "which region are the devices in? Set it with `--region EU868`, TERN_REGION=EU868, or \
-         `region = \"EU868\"` in tern.toml; known are {known}"
-    )]
-    NoRegion {
-        /// Names of the regions that this server supports.
-        known: String,
-    },
 }
 
 /// The values of all settings of `tern serve`.
@@ -110,6 +103,8 @@ pub struct Source {
     foreign: BTreeMap<String, String>,
     /// The configuration file, if one was read.
     file: Option<PathBuf>,
+    /// Warnings that arose while the sources were read.
+    remarks: Vec<&'static str>,
 }
 
 impl Source {
@@ -124,57 +119,40 @@ impl Source {
 
     /// Adds the settings of a configuration file.
     ///
-    /// * Errors: the file is missing, is not valid TOML, or contains an unknown setting name.
+    /// * Errors: the file cannot be read, has none of the forms of [`mod@file`], or contains an
+    ///   unknown setting name.
     pub fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let file = |why: String| ConfigError::File { path: path.to_owned(), why };
-        let length = std::fs::metadata(path).map_err(|error| file(error.to_string()))?.len();
-        if length > FILE_BYTES_MAX {
-            return Err(file(format!("{length} bytes are too many for a configuration")));
+        let error = |why: String| ConfigError::File { path: path.to_owned(), why };
+        let mut bytes = Vec::new();
+        let limit = file::FILE_BYTES_MAX as u64 + 1;
+        let read = std::fs::File::open(path).and_then(|it| it.take(limit).read_to_end(&mut bytes));
+        if read.map_err(|source| error(unreadable(&source)))? > file::FILE_BYTES_MAX {
+            return Err(error(file::SyntaxError::TooLong.to_string()));
         }
-        let bytes = std::fs::read(path).map_err(|error| file(error.to_string()))?;
-        let text = reading::text(&bytes).map_err(|error| file(error.to_string()))?;
+        let text = reading::text(&bytes).map_err(|why| error(why.to_string()))?;
         self.file = Some(path.to_owned());
         self.add_toml(&path.display().to_string(), &text)
     }
 
-    /// Adds the settings from a TOML string.
+    /// Adds the settings from the text of a configuration file: TOML, or another form of
+    /// [`mod@file`].
     ///
-    /// * Errors: the string is not valid TOML, or contains an unknown setting name.
+    /// * Errors: the text has none of these forms, or contains an unknown setting name.
     pub fn add_toml(&mut self, place: &str, text: &str) -> Result<(), ConfigError> {
-        let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
-            // Do not use the TOML parser's full error message: it quotes the invalid line, which
-            // might contain the secret cluster cookie.
-            let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
-            let (line, what) = (before.matches('\n').count() + 1, error.message());
-            let why =
-                format!("line {line} is not TOML: {what}. A text needs quotes, as in a = \"b\"");
-            ConfigError::File { path: place.into(), why }
-        })?;
-        self.add_table(place, "", table)
-    }
-
-    fn add_table(
-        &mut self,
-        place: &str,
-        prefix: &str,
-        table: toml::Table,
-    ) -> Result<(), ConfigError> {
-        for (key, value) in table {
-            let name = if prefix.is_empty() { key } else { format!("{prefix}.{key}") };
-            match value {
-                Value::Table(inner) => self.add_table(place, &name, inner)?,
-                Value::Array(items) => {
-                    let items = items.iter().map(plain).collect::<Vec<_>>();
-                    self.add(place, &name, items.join(","))?;
-                }
-                value @ (Value::String(_)
-                | Value::Integer(_)
-                | Value::Float(_)
-                | Value::Boolean(_)
-                | Value::Datetime(_)) => self.add(place, &name, plain(&value))?,
+        let settings = file::parse(text)
+            .map_err(|why| ConfigError::File { path: place.into(), why: why.to_string() })?;
+        for (name, value) in settings {
+            match &*name {
+                eliasdb::FACTOR => self.remark(eliasdb::NO_FACTOR),
+                name => self.add(place, name, value)?,
             }
         }
         Ok(())
+    }
+
+    /// Adds a warning for the node's log and for `tern doctor`.
+    pub fn remark(&mut self, text: &'static str) {
+        self.remarks.push(text);
     }
 
     /// Adds the settings from the `TERN_..` environment variables. Variables whose names do not
@@ -283,7 +261,7 @@ impl Source {
 
     /// Parses and validates all settings, and returns the resulting `Config`.
     ///
-    /// * Errors: a value is invalid, or no region is set.
+    /// * Errors: a value is invalid.
     pub fn finish(&self) -> Result<Config, ConfigError> {
         let mut whole = self.clone();
         whole.add_aliases(|name| self.foreign.get(name).cloned())?;
@@ -291,10 +269,6 @@ impl Source {
     }
 
     fn convert(&self) -> Result<Config, ConfigError> {
-        if self.text("region").is_empty() {
-            let known: Vec<_> = lorawan::REGIONS.iter().map(|region| region.name).collect();
-            return Err(ConfigError::NoRegion { known: known.join(", ") });
-        }
         let offset = self.read("port_offset", number::<u16>)?;
         let shifted = |name: &str| self.read(name, |text| addresses(text, offset));
         let one = |name: &str| {
@@ -304,8 +278,9 @@ impl Source {
                 _ => Err("one address is needed".to_owned()),
             })
         };
-        let region = self.read("region", |text| {
-            Region::from_name(text).map(|region| region.name.to_owned()).map_err(|e| e.to_string())
+        let region = self.read("region", |text| match text {
+            "" => Ok(""),
+            text => Region::from_name(text).map(|region| region.name).map_err(|e| e.to_string()),
         })?;
         let tls = self.tls()?;
         let serve = ServeSettings {
@@ -315,9 +290,10 @@ impl Source {
             mqtt_options: self.mqtt_options(offset, tls.as_ref())?,
             http: one("listen.http")?,
             connections_max: self.read("mqtt.connections_max", number)?,
-            region,
+            region: region.to_owned(),
             channels: self.read("channels", |text| match text {
                 "" => Ok(None),
+                _ if region.is_empty() => Err("channels need a region, like US915".to_owned()),
                 text => text.parse::<ChannelSet>().map(Some).map_err(|error| error.to_string()),
             })?,
             net_id: self.read("net_id", |text| text.parse::<NetId>().map_err(|e| e.to_string()))?,
@@ -346,12 +322,12 @@ impl Source {
             rules: self.rules()?,
         };
         Ok(Config {
-            remarks: self.remarks(&serve.cluster),
+            remarks: [&self.remarks[..], &self.remarks(&serve.cluster)].concat(),
             serve,
             https: self.listener("listen.https", offset)?,
             tls,
             http_connections_max: self.read("http.connections_max", number)?,
-            log_level: self.text("log.level").to_owned(),
+            log_level: self.read("log.level", log_level)?,
             secrets_file: self.file.clone().filter(|file| {
                 let secrets = self.values.iter().filter(|(name, _)| is_secret(name));
                 secrets.map(|(_, (place, _))| Path::new(place)).any(|place| place == file)
@@ -360,12 +336,51 @@ impl Source {
     }
 }
 
+/// Checks a log filter. The logger takes a single unknown word for the name of a module, and then
+/// logs nothing at all.
+fn log_level(text: &str) -> Result<String, String> {
+    const MODULES: [&str; 9] =
+        ["server", "host", "node", "cluster", "store", "mac", "gateway", "mqtt", "openraft"];
+    let is_word = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphabetic());
+    match &*text.to_lowercase() {
+        // The levels of syslog, which EMQX uses.
+        "warning" => Ok("warn".to_owned()),
+        "notice" => Ok("info".to_owned()),
+        "critical" | "alert" | "emergency" => Ok("error".to_owned()),
+        word if is_word && word.parse::<LevelFilter>().is_err() && !MODULES.contains(&word) => {
+            Err(format!("`{text}` is none of off, error, warn, info, debug, trace"))
+        }
+        _ => Ok(text.to_owned()),
+    }
+}
+
 fn is_secret(name: &str) -> bool {
     name.ends_with(".cookie") || name.ends_with(".password")
 }
 
-fn plain(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+/// Says why a file that the settings name cannot be read, and what to do.
+pub(crate) fn unreadable(error: &std::io::Error) -> String {
+    let advice = if error.kind() == ErrorKind::PermissionDenied {
+        let me = rustix::process::geteuid().as_raw();
+        format!("let uid {me} read this file and enter its folders, or run as a user who may")
+    } else {
+        let here = std::env::current_dir().unwrap_or_default();
+        format!("correct the path to that of a file; a relative one begins at {}", here.display())
+    };
+    format!("{error}: {advice}")
+}
+
+/// Splits a list into its items: `a, b`, `[a, b]` or `['a', "b"]`. The brackets of an IPv6 address
+/// stay.
+fn items(text: &str) -> impl Iterator<Item = &str> {
+    let inner = text.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    // In `[::1]:1, [::2]`, the first bracket is closed before the last one.
+    let encloses = |inner: &&str| {
+        let first = inner.matches(['[', ']']).next();
+        first != Some("]") && inner.parse::<Ipv6Addr>().is_err()
+    };
+    let all = inner.filter(encloses).unwrap_or(text).split(',');
+    all.map(|item| item.trim().trim_matches(['"', '\''])).filter(|item| !item.is_empty())
 }
 
 /// Returns the known setting name that is most similar to `name`.
@@ -411,7 +426,7 @@ fn bytes(text: &str) -> Result<u64, String> {
 /// 0, so that the operating system chooses the port.
 fn addresses(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
     let mut all = Vec::new();
-    for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+    for part in items(text) {
         let mut address: SocketAddr = part
             .parse()
             .map_err(|_| format!("`{part}` is not an address like 0.0.0.0:8080 or [::]:8080"))?;

@@ -9,15 +9,17 @@
 //! node detects an outdated `cluster.cookie` file and corrects it.
 
 use std::io;
+use std::path::Path;
 use std::sync::{Mutex, PoisonError, RwLock};
 
-use cluster::cookie::judge_cookie;
+use cluster::cookie::{ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, is_from_erlang, judge_cookie};
 use cluster::rotation::{Cookie, Report, Ring, Stage, Step};
+use host::forming::Beginning;
 use host::peer::CookieKeys;
 use zeroize::Zeroizing;
 
-use crate::data::{DataError, DataFolder, read_secret, write_secret};
-use crate::run::cookie_key;
+use crate::data::{DataError, DataFolder, read_cookie, read_secret, write_secret};
+use crate::run::{ClusterSettings, cookie_key};
 use crate::world::draw;
 
 /// Name of the file that stores the state of the cluster cookie rotation.
@@ -54,6 +56,9 @@ impl Cookies {
             Some(stored) => resume(&folder, stored, given, setting.is_some())?,
             None => Ring::new(given),
         };
+        if is_from_erlang(ring.current().expose()) {
+            tracing::warn!("{ERLANG_COOKIE_IS_WEAK}; {ERLANG_COOKIE_ADVICE}");
+        }
         let keys = RwLock::new(ring.other().map(|_| keys_of(&ring, cluster_name)));
         let (cluster_name, ring) = (cluster_name.to_owned(), Mutex::new(ring));
         Ok(Self { folder, cluster_name, setting, ring, keys })
@@ -106,6 +111,55 @@ pub fn current(folder: &DataFolder, setting: Option<&str>) -> Result<Zeroizing<S
     let given = given(folder, setting.map(Cookie::new).as_ref())?;
     let ring = read(folder)?.and_then(|mut ring| ring.starts_with(&given).then_some(ring));
     Ok(Zeroizing::new(ring.as_ref().map_or(&given, Ring::current).expose().to_owned()))
+}
+
+/// Reads `~/.erlang.cookie` for a node that has no other cookie. Returns `None` if there is no such
+/// file, or if this user may not look into the home folder.
+///
+/// * Errors: the file cannot be used.
+pub(crate) fn erlang_cookie(
+    settings: &ClusterSettings,
+) -> Result<Option<Zeroizing<String>>, DataError> {
+    settings.erlang_cookie.as_deref().filter(|path| path.exists()).map_or(Ok(None), read_cookie)
+}
+
+/// Copies the cookie of `~/.erlang.cookie` into a data folder that has none. With the copy, the
+/// node keeps its cookie whatever happens to the home folder later.
+///
+/// * Errors: the file cannot be used, and the node is about to look for other nodes. A node that
+///   begins alone only warns, because the file may be meant for another program.
+pub(crate) fn adopt_erlang_cookie(
+    folder: &DataFolder,
+    settings: &ClusterSettings,
+) -> Result<(), DataError> {
+    let from = settings.erlang_cookie.as_deref().unwrap_or(Path::new("")).display();
+    let path = folder.cookie_file();
+    let found = erlang_cookie(settings);
+    if let Some(own) = read_cookie(&path)? {
+        if found.is_ok_and(|found| found.is_some_and(|found| found != own)) {
+            tracing::info!(
+                "{from} has another cookie than {}, which this node keeps. To change that: `tern \
+                 cluster cookie import FILE`",
+                path.display()
+            );
+        }
+        return Ok(());
+    }
+    match found {
+        Ok(Some(cookie)) => {
+            folder.keep_cookie(&cookie).map_err(|source| DataError::File { path, source })?;
+            tracing::info!("this node takes the cookie of {from}");
+        }
+        Ok(None) if settings.beginning != Beginning::Alone => tracing::warn!(
+            "no cookie is given, so this node makes one that no other node has yet. All nodes need \
+             the same: set cluster.cookie, or copy {} between them",
+            path.display()
+        ),
+        Ok(None) => {}
+        Err(error) if settings.beginning != Beginning::Alone => return Err(error),
+        Err(error) => tracing::warn!("this node makes a cookie of its own, and ignores {error}"),
+    }
+    Ok(())
 }
 
 /// Saves a new cluster cookie in the data folder. From its next boot on, the node uses this cookie

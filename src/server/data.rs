@@ -22,8 +22,10 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use cluster::cookie::{CookieError, cookie_from_random, judge_cookie};
+use cluster::cookie::{CookieError, cookie_from_random, judge_given_cookie};
 use host::world::Kept;
+use rustix::fs::Access;
+use rustix::io::Errno;
 use zeroize::Zeroizing;
 
 /// Name of the storage file.
@@ -42,7 +44,7 @@ const ALPHABET: &[u8; 32] = b"abcdefghjkmnpqrstuvwxyz023456789";
 #[derive(Debug, thiserror::Error)]
 pub enum DataError {
     /// The data folder cannot be created or read.
-    #[error("data folder {path}: {source}")]
+    #[error("data folder {path}: {source}{}", advice(path, source))]
     Folder {
         /// Path of the data folder.
         path: PathBuf,
@@ -63,7 +65,7 @@ pub enum DataError {
         me: u32,
     },
     /// A file in the data folder cannot be created or read.
-    #[error("{path}: {source}")]
+    #[error("{path}: {source}{}", advice(path, source))]
     File {
         /// Path of the file.
         path: PathBuf,
@@ -108,8 +110,38 @@ fn owner_advice(path: &Path, owner: u32, me: u32) -> String {
     if me == 0 {
         format!("run this as its owner: sudo -u '#{owner}' tern ..")
     } else {
-        format!("chown -R {me} {}", path.display())
+        format!("run this as its owner, or as root: chown -R {me} {}", path.display())
     }
+}
+
+/// Returns what to do about an error of the file system at `path`, as the end of a message.
+fn advice(path: &Path, error: &io::Error) -> String {
+    use io::ErrorKind::{
+        AlreadyExists, IsADirectory, NotADirectory, PermissionDenied, QuotaExceeded,
+        ReadOnlyFilesystem, StorageFull,
+    };
+    let (me, shown) = (rustix::process::geteuid().as_raw(), path.display());
+    let kind = error.kind();
+    let text = match fs::metadata(path) {
+        Ok(it) if kind == PermissionDenied && it.uid() != me => {
+            format!("it belongs to uid {}, so run as root: chown -R {me} {shown}", it.uid())
+        }
+        Ok(_) if kind == PermissionDenied => format!("chmod u+rwX {shown}"),
+        _ if kind == PermissionDenied => format!(
+            "create the data folder for uid {me} in a place that this user may enter, or name \
+             another one with --data"
+        ),
+        _ if kind == ReadOnlyFilesystem => {
+            "mount this file system for writing, or name another folder with --data".to_owned()
+        }
+        _ if matches!(kind, AlreadyExists | NotADirectory) => {
+            "a file or a broken link is in the way: name a folder with --data".to_owned()
+        }
+        _ if kind == IsADirectory => "this must be a file: move the folder away".to_owned(),
+        _ if matches!(kind, StorageFull | QuotaExceeded) => "free some disk space".to_owned(),
+        _ => return String::new(),
+    };
+    format!(": {text}")
 }
 
 impl DataFolder {
@@ -137,6 +169,30 @@ impl DataFolder {
     /// Reports whether the data folder contains a storage file.
     pub fn has_data(&self) -> bool {
         self.path.join(STORAGE_FILE).exists()
+    }
+
+    /// Checks that this process may use the folder and the node's files in it. A command that was
+    /// run as root, or a copy, can leave files with another owner.
+    ///
+    /// * Errors: [`DataError::Folder`] or [`DataError::File`].
+    pub fn check_access(&self) -> Result<(), DataError> {
+        let check = |path: &Path, access| rustix::fs::access(path, access);
+        check(&self.path, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)
+            .map_err(|errno| DataError::Folder { path: self.path.clone(), source: errno.into() })?;
+        let written = [STORAGE_FILE, "lock"].map(|name| (name, Access::READ_OK | Access::WRITE_OK));
+        let kept = [Kept::NodeKey, Kept::DataKey, Kept::Intent, Kept::Frames];
+        for (name, access) in
+            written.into_iter().chain(kept.map(|it| (file_of(it), Access::READ_OK)))
+        {
+            let path = self.path.join(name);
+            let source = match check(&path, access) {
+                Ok(()) if path.is_dir() => Errno::ISDIR.into(),
+                Ok(()) | Err(Errno::NOENT) => continue,
+                Err(errno) => errno.into(),
+            };
+            return Err(DataError::File { path, source });
+        }
+        Ok(())
     }
 
     /// Detects a lost storage file. Returns an error if the data folder contains key files but no
@@ -185,12 +241,8 @@ impl DataFolder {
     pub fn cookie(&self, draw: impl FnOnce() -> [u8; 32]) -> Result<Zeroizing<String>, DataError> {
         let path = self.cookie_file();
         let error = |source| DataError::File { path: path.clone(), source };
-        if let Some(bytes) = read_secret(&path).map_err(error)? {
-            let text = node::reading::text(&bytes).unwrap_or_default();
-            let text = Zeroizing::new(text.trim().to_owned());
-            judge_cookie(&text)
-                .map_err(|why| DataError::Cookie { path: path.display().to_string(), why })?;
-            return Ok(text);
+        if let Some(cookie) = read_cookie(&path)? {
+            return Ok(cookie);
         }
         let cookie = Zeroizing::new(cookie_from_random(draw()));
         write_secret(&path, format!("{}\n", *cookie).as_bytes()).map_err(error)?;
@@ -325,6 +377,19 @@ pub(crate) fn read_secret(path: &Path) -> io::Result<Option<Zeroizing<Vec<u8>>>>
     let mut bytes = Zeroizing::new(Vec::new());
     (&mut file).take(SECRET_BYTES_MAX).read_to_end(&mut bytes)?;
     Ok(Some(bytes))
+}
+
+/// Reads a file with a cluster cookie. Returns `None` if the file does not exist.
+///
+/// * Errors: other users can read the file, or the cookie is easy to guess.
+pub(crate) fn read_cookie(path: &Path) -> Result<Option<Zeroizing<String>>, DataError> {
+    let error = |source| DataError::File { path: path.to_owned(), source };
+    let Some(bytes) = read_secret(path).map_err(error)? else { return Ok(None) };
+    let text = node::reading::text(&bytes).unwrap_or_default();
+    let text = Zeroizing::new(text.trim().to_owned());
+    judge_given_cookie(&text)
+        .map_err(|why| DataError::Cookie { path: path.display().to_string(), why })?;
+    Ok(Some(text))
 }
 
 /// Generates a password of 24 characters, in groups of six. Each character has 5 random bits, so

@@ -24,6 +24,7 @@ mod seen;
 mod settings;
 mod trust;
 pub mod udp;
+mod waiting;
 pub mod world;
 
 pub use cli::import::file as device_file;

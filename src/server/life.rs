@@ -20,6 +20,7 @@ use crate::data::DataFolder;
 use crate::handle::NodeHandle;
 use crate::run::{self, Begun, Prepared, Running, ServeError, ServeSettings};
 use crate::seen::LastSeen;
+use crate::waiting::{log_waiting, why_waiting};
 use crate::world::{RealWorld, Reason};
 
 /// During shutdown, the server queries the node for each gateway's last-seen time. This is the
@@ -68,9 +69,9 @@ impl Life {
                 let (waits, board) = (reason.text(), &life.settings.cluster.discovery.board);
                 if matches!(operation, Operation::GetHealth) {
                     let state = NodeState::Forming;
-                    let usual = || match board.why_waiting() {
-                        Some(why) => format!("this node has no cluster yet: {why}"),
-                        None => readiness::reason(state).to_owned(),
+                    let usual = || {
+                        let why = why_waiting(&life.settings.cluster);
+                        why.unwrap_or_else(|| readiness::reason(state).to_owned())
                     };
                     let reason = Some(waits).filter(|why| !why.is_empty()).unwrap_or_else(usual);
                     return Ok(Outcome::Health(Health { state, reason, ..Health::default() }));
@@ -141,7 +142,12 @@ impl Life {
         loop {
             let disk = prepared.disk().clone();
             *self.reason.lock().unwrap_or_else(PoisonError::into_inner) = prepared.reason();
-            let ended = match run::begin(&self.settings, prepared).await {
+            let begun = tokio::select! {
+                biased;
+                begun = run::begin(&self.settings, prepared) => begun,
+                never = log_waiting(&self.settings.cluster) => match never {},
+            };
+            let ended = match begun {
                 Ok(begun) => self.serve(begun, &ready).await,
                 Err(ServeError::Start(StartError::Ended(ended))) => ended,
                 Err(error) => return Err(error),

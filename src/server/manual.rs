@@ -65,7 +65,7 @@ fn the_page_of_the_configuration_is_what_the_program_takes() {
 fn the_examples_of_the_configuration_work() {
     let template = read("manual/configuration.md");
     let mut examples = 0;
-    for block in template.split("```toml\n").skip(1) {
+    for block in ["```toml\n", "```ini\n"].iter().flat_map(|fence| template.split(fence).skip(1)) {
         let mut source = Source::defaults();
         source.add_toml("example", block.split("```").next().unwrap()).unwrap();
         source.finish().unwrap();

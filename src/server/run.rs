@@ -56,7 +56,7 @@ pub struct ServeSettings {
     pub http: SocketAddr,
     /// Maximum number of simultaneous MQTT connections.
     pub connections_max: usize,
-    /// Default region for new device profiles, such as `EU868`.
+    /// Default region for new device profiles, such as `EU868`. Empty if there is none.
     pub region: String,
     /// Default uplink channels for new device profiles in regions with a fixed channel plan.
     pub channels: Option<ChannelSet>,
@@ -108,6 +108,8 @@ pub struct ClusterSettings {
     pub family: Family,
     /// The cluster cookie (the shared secret), or `None` to read the cookie from the data folder.
     pub cookie: Option<Zeroizing<String>>,
+    /// The path of `~/.erlang.cookie`, whose cookie a node takes if it has no other.
+    pub erlang_cookie: Option<PathBuf>,
     /// Determines how a node without stored data joins an existing cluster or creates a new one.
     pub beginning: Beginning,
     /// Configuration for discovering other nodes.
@@ -213,6 +215,7 @@ pub async fn start(settings: &ServeSettings) -> Result<Running, ServeError> {
 /// * Errors: [`ServeError`].
 pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     let folder = DataFolder::open(&settings.data)?;
+    folder.check_access()?;
     folder.check_storage()?;
     if !folder.has_data() {
         has_room_to_begin(folder.path(), settings.reserve_bytes)?;
@@ -221,6 +224,7 @@ pub fn prepare(settings: &ServeSettings) -> Result<Prepared, ServeError> {
     if setting.is_none() {
         // Check the cookie file first, so that an invalid cookie aborts startup before any storage
         // is created.
+        crate::cookies::adopt_erlang_cookie(&folder, &settings.cluster)?;
         folder.cookie(draw)?;
     }
     let world = RealWorld::new(DataFolder::open(&settings.data)?, settings.cluster.family);

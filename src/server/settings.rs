@@ -5,7 +5,7 @@
 /// `tern serve --help`.
 pub const NAMES: [(&str, &str, &str); 77] = [
     ("data", "./tern-data", "data folder"),
-    ("region", "", "region of the devices, EU868 or US915; required"),
+    ("region", "", "region of the devices, EU868 or US915; a broker alone needs none"),
     ("channels", "", "uplink channels of a fixed channel plan (US915), like 8-15+65"),
     ("net_id", "000000", "NetID of the network, 6 hexadecimal digits"),
     ("port_offset", "0", "number added to every port below"),
@@ -166,7 +166,7 @@ pub const NAMES: [(&str, &str, &str); 77] = [
     ),
     ("cluster.autoclean", "5m", "how long the cluster waits for a member that is away; 0 for ever"),
     ("cluster.min_members", "2", "members that must remain when the cluster gives up one"),
-    ("cluster.join", "", "a running node, whose cluster this node joins at its first start"),
+    ("cluster.join", "", "running nodes, whose cluster this node joins at its first start"),
     ("db_master", "", "another name for cluster.join"),
     ("log.level", "info", "what is logged: error, warn, info, debug, trace, or per module"),
 ];

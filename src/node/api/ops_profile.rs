@@ -156,7 +156,8 @@ impl Desk<'_> {
     fn mac_profile_of_wire(&self, one: &wire::DeviceProfile) -> Result<MacProfile, ApiError> {
         let region = if one.region.is_empty() { &self.settings.region } else { &one.region };
         if region.is_empty() {
-            let why = "which region, like EU868? This server has no default one";
+            let why = "which region, like EU868? This server has no default one: name it for the \
+                       profile, or start the server with --region";
             return Err(ApiError::invalid("region", why));
         }
         let region = Region::from_name(region)

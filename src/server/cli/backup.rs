@@ -324,8 +324,11 @@ pub(super) fn restore(args: &RestoreArgs, common: &Common, out: &Out) -> Result<
     out.done(&text, &answer)?;
     if !out.json {
         advice(&restored).iter().for_each(|text| eprintln!("note: {text}"));
-        let region = clean(&about.region);
-        eprintln!("start it: tern serve --region {region} --data {}", data.display());
+        let data = data.display();
+        match &*clean(&about.region) {
+            "" => eprintln!("start it: tern serve --data {data}"),
+            region => eprintln!("start it: tern serve --region {region} --data {data}"),
+        }
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use cluster::cookie::{cookie_from_random, judge_cookie};
+use cluster::cookie::{cookie_from_random, judge_given_cookie};
 use cluster::rotation::Cookie;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
@@ -113,7 +113,7 @@ fn read(path: &Path) -> Result<Cookie, CliError> {
     let mut bytes = Zeroizing::new(Vec::new());
     source.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(|why| error(&why))?;
     let text = node::reading::text(&bytes).map_err(|why| error(&why))?;
-    judge_cookie(text.trim()).map_err(|why| error(&why))?;
+    judge_given_cookie(text.trim()).map_err(|why| error(&why))?;
     Ok(Cookie::new(text.trim()))
 }
 
@@ -164,7 +164,8 @@ fn show(common: &Common, out: &Out) -> Result<(), CliError> {
         return out.line(&format!(
             "there is no cookie at {shown}. A node that has started has it from the setting \
              cluster.cookie, or from TERN_CLUSTER__COOKIE, CLUSTER_COOKIE or ERLANG_COOKIE. \
-             Without them, the first start makes one. All nodes of a cluster need the same cookie"
+             Without them, the first start takes that of ~/.erlang.cookie or makes one. All \
+             nodes of a cluster need the same cookie"
         ));
     }
     out.line(&shown.to_string())?;

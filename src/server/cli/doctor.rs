@@ -10,7 +10,7 @@ use super::Common;
 use super::client::{CliError, Place};
 use super::print::{Colour, Out, clean};
 use super::serve::ServeArgs;
-use crate::config::{Config, ConfigError};
+use crate::config::Config;
 use crate::doctor::{self, Finding, Verdict};
 
 /// The text after the options in `tern doctor --help`.
@@ -28,8 +28,9 @@ pub(super) fn run(args: &ServeArgs, common: &Common, out: &Out) -> Result<ExitCo
         eprintln!("note: this command examines this machine, not {url}");
     }
     let findings = match settings(args, common) {
-        Ok((config, no_region)) => doctor::examine(&config, no_region)
-            .map_err(|error| CliError::Serve(error.to_string()))?,
+        Ok(config) => {
+            doctor::examine(&config).map_err(|error| CliError::Serve(error.to_string()))?
+        }
         Err(why) => {
             let advice = "correct this, and run the command again for the other checks";
             vec![Verdict::Failure.of("settings", why, advice)]
@@ -46,18 +47,9 @@ pub(super) fn run(args: &ServeArgs, common: &Common, out: &Out) -> Result<ExitCo
     Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Reads the settings. `tern doctor` runs its checks even if no LoRaWAN region is configured. The
-/// function then uses a placeholder region, and also returns a message about the missing setting.
-fn settings(args: &ServeArgs, common: &Common) -> Result<(Config, Option<String>), String> {
-    let mut source = args.source(common.data.as_deref()).map_err(|error| error.to_string())?;
-    let mut no_region = None;
-    let mut config = source.finish();
-    if let Err(error @ ConfigError::NoRegion { .. }) = &config {
-        no_region = Some(error.to_string());
-        let any = lorawan::EU868.name.to_owned();
-        config = source.add("default", "region", any).and_then(|()| source.finish());
-    }
-    let mut config = config.map_err(|error| error.to_string())?;
+fn settings(args: &ServeArgs, common: &Common) -> Result<Config, String> {
+    let source = args.source(common.data.as_deref()).map_err(|error| error.to_string())?;
+    let mut config = source.finish().map_err(|error| error.to_string())?;
     // Under systemd, a node gets the path of its data folder from systemd instead of from the
     // settings. Locate the data folder by searching for the server's Unix socket, as the other
     // commands do.
@@ -69,7 +61,7 @@ fn settings(args: &ServeArgs, common: &Common) -> Result<(Config, Option<String>
     {
         folder.clone_into(data);
     }
-    Ok((config, no_region))
+    Ok(config)
 }
 
 /// Formats the result of one check as output lines, followed by any advice.

@@ -23,6 +23,7 @@ mod print;
 mod remote;
 mod serve;
 mod signals;
+mod start_error;
 mod teach;
 mod upgrade;
 mod width;

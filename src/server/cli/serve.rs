@@ -9,22 +9,24 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use host::service::StartError;
 use node::api::{Credentials, Operation, Outcome};
 use tokio::runtime::Runtime;
 
 use super::client::{CliError, SOCKET};
 use super::signals::Signals;
+use super::start_error::{explained, explained_http};
 use crate::config::{Config, ConfigError, Source};
 use crate::demo::DemoArgs;
 use crate::handle::NodeHandle;
-use crate::http::{HttpError, HttpServer, HttpSettings};
+use crate::http::{HttpServer, HttpSettings};
 use crate::life::Life;
-use crate::ports::holder;
-use crate::run::{self, Running, ServeError};
+use crate::run::{self, Running};
 
 /// Configuration files that `tern serve` looks for if the user does not specify a file.
 const USUAL_FILES: [&str; 2] = ["tern.toml", "/etc/tern/tern.toml"];
+/// The Debian package closes `/etc/tern` to other users.
+const HIDDEN_FILE: &str = "this user may not look into /etc/tern, so no settings are read from \
+    there: run as a user who may, or name another file with --config";
 
 /// How often a starting node checks whether its machine has a network address yet.
 const NETWORK_LOOK: Duration = Duration::from_millis(500);
@@ -51,6 +53,15 @@ pub(super) struct ServeArgs {
     /// Offset added to every port number, so that several nodes can run on one machine.
     #[arg(long, value_name = "N")]
     port_offset: Option<u16>,
+    /// Name of this node, like n1@10.0.0.11 (node.name).
+    #[arg(long, visible_alias = "sname", value_name = "NAME")]
+    name: Option<String>,
+    /// Secret of the cluster (cluster.cookie). Other users of this machine can see a command line.
+    #[arg(long, visible_alias = "setcookie", value_name = "TEXT")]
+    cookie: Option<String>,
+    /// Flags of Erlang, like '-kernel inet_dist_listen_min 6900'; this option can be repeated.
+    #[arg(long, allow_hyphen_values = true, value_name = "FLAGS")]
+    erl: Vec<String>,
     /// Override a configuration value; this option can be repeated.
     #[arg(long = "set", value_name = "NAME=VALUE")]
     set: Vec<String>,
@@ -71,6 +82,8 @@ impl ServeArgs {
         let usual = || credential.chain(USUAL_FILES.map(PathBuf::from)).find(|file| file.exists());
         if let Some(file) = self.config.clone().or_else(usual) {
             source.add_file(&file).map_err(usage)?;
+        } else if Path::new(USUAL_FILES[1]).try_exists().is_err() {
+            source.remark(HIDDEN_FILE);
         }
         if let Ok(folder) = std::env::var("STATE_DIRECTORY") {
             source.add("STATE_DIRECTORY", "data", folder).map_err(usage)?;
@@ -80,6 +93,7 @@ impl ServeArgs {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
         source.add_environment(variables).map_err(usage)?;
+        self.erl.iter().try_for_each(|flags| source.add_erl_flags(flags)).map_err(usage)?;
         for pair in &self.set {
             let Some((name, value)) = pair.split_once('=') else {
                 return Err(CliError::Usage(format!("--set {pair}: write NAME=VALUE")));
@@ -88,6 +102,8 @@ impl ServeArgs {
         }
         let flags = [
             ("--region", "region", self.region.clone()),
+            ("--name", "node.name", self.name.clone()),
+            ("--cookie", "cluster.cookie", self.cookie.clone()),
             ("--port-offset", "port_offset", self.port_offset.map(|offset| offset.to_string())),
             ("--data", "data", data.map(|data| data.display().to_string())),
         ];
@@ -190,13 +206,8 @@ async fn serve(
         connections_max: config.http_connections_max,
         ..HttpSettings::default()
     };
-    let http = HttpServer::start(node.clone(), settings).await.map_err(|error| match &error {
-        HttpError::Bind { address, .. } if config.https == Some(*address) => {
-            taken("tcp", *address, "listen.https", &error)
-        }
-        HttpError::Bind { address, .. } => taken("tcp", *address, "listen.http", &error),
-        HttpError::Socket { .. } => CliError::Serve(error.to_string()),
-    })?;
+    let http = HttpServer::start(node.clone(), settings).await;
+    let http = http.map_err(|error| explained_http(&error, config))?;
     signals.defer();
     let ready = async |running: Running| greet(&running, &node, &http, config).await;
     let ended = tokio::select! {
@@ -213,8 +224,9 @@ async fn serve(
             return Ok(ExitCode::SUCCESS);
         }
     };
-    drop(http);
+    // The HTTP listeners are still open, so an error can say that they hold a port.
     let aside = ended.map_err(|error| explained(&error, config))?;
+    drop(http);
     say!(
         "tern: removed from cluster; the data is kept in {}. If you start this node again, it \
          does not serve until `tern cluster join NAME@HOST` or `tern cluster standalone`",
@@ -280,7 +292,10 @@ async fn greet(running: &Running, node: &NodeHandle, http: &HttpServer, config: 
     say!("  data      {}", data.display());
     if let Ok(Outcome::Node(info)) = told {
         say!("  cluster   {} {}", info.cluster_name, info.cluster_id);
-        say!("  region    {}", info.region);
+        match &*info.region {
+            "" => say!("  region    none; for LoRaWAN devices, start with --region"),
+            region => say!("  region    {region}"),
+        }
         say!("  devices   {}", info.counts.get("devices").copied().unwrap_or(0));
     }
     let addresses = running.handle.addresses();
@@ -301,26 +316,4 @@ async fn greet(running: &Running, node: &NodeHandle, http: &HttpServer, config: 
             say!("  user      admin, password in {}", running.password_file.display());
         }
     }
-}
-
-fn explained(error: &ServeError, config: &Config) -> CliError {
-    if let ServeError::Start(StartError::Bind { what, address, .. }) = error {
-        let door = config.serve.mqtt_options.doors.iter().find(|door| door.address == *address);
-        let tcp = door.map_or("listen.mqtt", |door| door.setting);
-        let option = if *what == "udp" { "listen.gateways" } else { tcp };
-        return taken(what, *address, option, error);
-    }
-    CliError::Serve(error.to_string())
-}
-
-/// Builds the error for a port that is already in use. The error message names the process that
-/// holds the port, and the setting that the user should change.
-fn taken(what: &str, address: SocketAddr, option: &str, error: &dyn std::fmt::Display) -> CliError {
-    let held = match holder(what, address) {
-        Some(holder) => format!("; {} (pid {}) holds it", holder.name, holder.pid),
-        None => String::new(),
-    };
-    CliError::Serve(format!(
-        "{error}{held}. Change {option} (--set {option}=..), or move every port: --port-offset 100"
-    ))
 }

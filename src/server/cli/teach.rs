@@ -127,7 +127,7 @@ pub(super) fn serve() -> String {
 
 Settings are read from tern.toml in this folder, else from /etc/tern/tern.toml, or from the file
 that --config names. The environment (TERN_LISTEN__HTTP=127.0.0.1:8080) overrides the file, and
---set NAME=VALUE overrides both.
+--set NAME=VALUE overrides both. The file is TOML, or has NAME = VALUE lines without quotes.
 "
     .to_owned();
     for (name, default, meaning) in NAMES {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cluster::discovery::Finding;
-use cluster::founding::SEEDS_MAX;
+use cluster::founding::{SEEDS_MAX, SeedList};
 use cluster::identity::PeerAddress;
 use hickory_resolver::proto::rr::{Name, RecordType};
 use host::discovery::Board;
@@ -14,7 +14,7 @@ use host::forming::Beginning;
 use node::reading::{duration, yes_or_no};
 use zeroize::Zeroizing;
 
-use super::{ConfigError, Source, number};
+use super::{ConfigError, Source, items, number};
 use crate::discovery::dns::Dns;
 use crate::discovery::etcd::Etcd;
 use crate::discovery::fetch::{Origin, Trust};
@@ -51,14 +51,9 @@ impl PeerPorts {
     }
 }
 
-/// Splits a comma-separated string into its trimmed, non-empty items.
-fn parts(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',').map(str::trim).filter(|part| !part.is_empty())
-}
-
 /// Parses a comma-separated list that must contain at least one item.
 fn list<T>(text: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
-    let all = parts(text).map(read).collect::<Result<Vec<T>, String>>()?;
+    let all = items(text).map(read).collect::<Result<Vec<T>, String>>()?;
     if all.is_empty() { Err("at least one is needed".to_owned()) } else { Ok(all) }
 }
 
@@ -74,8 +69,11 @@ fn label(text: &str) -> Result<String, String> {
 
 /// Parses the address of another node, like `name@host:port`.
 fn peer(text: &str, port: u16) -> Result<PeerAddress, String> {
-    let text = text.rsplit_once('@').map_or(text, |(_, host)| host);
-    PeerAddress::parse_with_port(text, port).map_err(|error| error.to_string())
+    let (name, host) = text.rsplit_once('@').unwrap_or(("", text));
+    if name.contains(['@', '[', ' ']) {
+        return Err(format!("`{text}` is not one node: write a list as a, b or as [a, b]"));
+    }
+    PeerAddress::parse_with_port(host, port).map_err(|error| format!("`{text}`: {error}"))
 }
 
 /// Handles a seed list in which several node names share one address. When several EMQX nodes run
@@ -111,13 +109,13 @@ impl Source {
         family: Family,
     ) -> Result<(Beginning, Discovery), ConfigError> {
         if let Some(master) = ["cluster.join", "db_master"].into_iter().find(|one| self.has(one)) {
-            let targets = self.read(master, |text| {
-                peer(text, ports.configured).map(|one| one.with_offset(text, ports.offset))
-            })?;
-            return Ok((Beginning::Join(targets), Discovery::default()));
+            let target =
+                |one: &str| Ok(peer(one, ports.configured)?.with_offset(one, ports.offset));
+            let targets = self.read(master, |text| list(text, target))?;
+            return Ok((Beginning::Join(targets.concat()), Discovery::default()));
         }
         let seeds = self.read("cluster.static.seeds", |text| {
-            parts(text).map(|one| peer(one, ports.configured)).collect::<Result<Vec<_>, _>>()
+            items(text).map(|one| peer(one, ports.configured)).collect::<Result<Vec<_>, _>>()
         })?;
         let refuse = |why: String| self.read("cluster.discovery", |_| Err(why));
         let (kind, source, provider) = match &*self.text("cluster.discovery").to_lowercase() {
@@ -127,13 +125,19 @@ impl Source {
             }
             "static" => {
                 let board = Board::new("static", self.text("cluster.static.seeds").to_owned());
-                let named = parts(self.text("cluster.static.seeds")).zip(seeds.iter().cloned());
+                let named = items(self.text("cluster.static.seeds")).zip(seeds.iter().cloned());
                 let beginning = match crowded(named) {
                     Some((expect, addresses)) => {
                         board.post(Ok(Finding { addresses, obstacle: None }));
                         Beginning::Discover { expect }
                     }
-                    None => Beginning::Seeds(seeds),
+                    None => {
+                        // With a list that is too long, each node would found a cluster alone.
+                        let check =
+                            |_: &str| SeedList::new(seeds.clone()).map_err(|e| e.to_string());
+                        self.read("cluster.static.seeds", check)?;
+                        Beginning::Seeds(seeds)
+                    }
                 };
                 return Ok((beginning, Discovery { board, provider: None }));
             }
@@ -213,7 +217,7 @@ impl Source {
                 }
             })?,
             target_record: usual,
-            servers: self.read("cluster.dns.server", |text| parts(text).map(server).collect())?,
+            servers: self.read("cluster.dns.server", |text| items(text).map(server).collect())?,
             ports: ports.discovered(),
         })
     }

@@ -2,7 +2,7 @@
 
 use node::reading::duration;
 
-use super::{ConfigError, Source};
+use super::{ConfigError, Source, items};
 use crate::doors::{Door, MqttOptions, Tls, Wrapping};
 
 /// The optional MQTT listeners. Each listener is identified by the name of its address setting. The
@@ -34,9 +34,7 @@ impl Source {
             let unknown = || format!("`{name}` is none of the open listeners: {}", open.join(", "));
             found.map(|(index, _)| index).ok_or_else(unknown)
         };
-        let anonymous = self.read("mqtt.anonymous", |text| {
-            text.split(',').map(str::trim).filter(|name| !name.is_empty()).map(index).collect()
-        })?;
+        let anonymous = self.read("mqtt.anonymous", |text| items(text).map(index).collect())?;
         let keep_alive_max_s = self.read("mqtt.keep_alive_max", |text| {
             if text.is_empty() {
                 return Ok(None);

@@ -2,8 +2,9 @@
 //! cluster cookie.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::path::Path;
 
-use cluster::cookie::judge_cookie;
+use cluster::cookie::judge_given_cookie;
 use cluster::identity::{NodeName, PEER_PORT_DEFAULT};
 use host::forming::Beginning;
 use zeroize::Zeroizing;
@@ -75,7 +76,17 @@ impl Source {
             text => text.to_owned(),
         };
         let (name, cookie) = (name.as_str().to_owned(), self.cookie()?);
-        Ok(ClusterSettings { name, listen, address, family, cookie, beginning, discovery })
+        let erlang_cookie = self.foreign.get("HOME").map(|it| Path::new(it).join(".erlang.cookie"));
+        Ok(ClusterSettings {
+            name,
+            listen,
+            address,
+            family,
+            cookie,
+            erlang_cookie,
+            beginning,
+            discovery,
+        })
     }
 
     /// Returns warnings about settings that probably do not do what the operator expects.
@@ -130,7 +141,7 @@ impl Source {
         let setting = ["cluster.cookie", "node.cookie"].into_iter().find(|one| self.has(one));
         let read = |setting| {
             self.read(setting, |text| {
-                judge_cookie(text).map_err(|error| error.to_string())?;
+                judge_given_cookie(text).map_err(|error| error.to_string())?;
                 Ok(Zeroizing::new(text.to_owned()))
             })
         };

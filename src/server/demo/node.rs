@@ -113,6 +113,7 @@ impl DemoNode {
                 address: "127.0.0.1:0".to_owned(),
                 family: Family::V4,
                 cookie: None,
+                erlang_cookie: None,
                 beginning: Beginning::Alone,
                 discovery: Discovery::default(),
             },

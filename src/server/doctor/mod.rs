@@ -64,11 +64,8 @@ const fn ok(check: &'static str, text: String) -> Finding {
 
 /// Runs all checks.
 ///
-/// * `no_region`: the error message that `tern serve` would print about a missing `region` setting,
-///   or `None` if a region is set. If no region is specified, `config` contains a placeholder
-///   region.
 /// * Errors: the tokio runtime cannot be created.
-pub(crate) fn examine(config: &Config, no_region: Option<String>) -> std::io::Result<Vec<Finding>> {
+pub(crate) fn examine(config: &Config) -> std::io::Result<Vec<Finding>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (node, state) = Node::find(&runtime, &config.serve.data);
     if node.is_none() && state.verdict == Verdict::Failure {
@@ -79,7 +76,7 @@ pub(crate) fn examine(config: &Config, no_region: Option<String>) -> std::io::Re
     }
     let node = node.as_ref();
     let differs = node.is_some_and(|node| node.has_other_settings(config));
-    let mut findings = vec![settings(node.is_some(), differs, no_region), state];
+    let mut findings = vec![settings(differs), state];
     let remark =
         |text: &&str| Verdict::Warning.of("settings", (*text).into(), "check these settings");
     findings.extend(config.remarks.iter().map(remark));
@@ -108,17 +105,13 @@ pub(crate) fn examine(config: &Config, no_region: Option<String>) -> std::io::Re
 
 const SAME_SETTINGS: &str = "give this command the options and variables of `tern serve`";
 
-fn settings(runs: bool, differs: bool, no_region: Option<String>) -> Finding {
-    match no_region {
-        _ if differs => Verdict::Warning.of(
+fn settings(differs: bool) -> Finding {
+    match differs {
+        true => Verdict::Warning.of(
             "settings",
             "the running node has other ports or another cluster.name than these settings".into(),
             format!("{SAME_SETTINGS}; changed settings need a restart of the node"),
         ),
-        // A missing `region` setting is not a problem if the node is already running. Every running
-        // node has a region, so this node's region must have been given elsewhere, for example with
-        // `--region`.
-        Some(error) if !runs => Verdict::Failure.of("settings", "no region is set".into(), error),
-        Some(_) | None => ok("settings", "all values can be used".to_owned()),
+        false => ok("settings", "all values can be used".to_owned()),
     }
 }

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::io::Read as _;
 
 use cluster::clocks::{APART_MAX, seconds};
-use cluster::cookie::judge_cookie;
+use cluster::cookie::{
+    ERLANG_COOKIE_ADVICE, ERLANG_COOKIE_IS_WEAK, is_from_erlang, judge_given_cookie,
+};
 use cluster::identity::PeerAddress;
 use futures_util::future::join_all;
 use host::forming::Beginning;
@@ -80,7 +82,9 @@ pub(super) async fn examine(
         targets.insert(0, Target { role: Role::Own, address: own, is_needed: false });
     }
     let name = cluster.map_or(&config.serve.cluster_name, |cluster| &cluster.cluster_name);
-    let (key, mut no_cookie) = match cookie(config, node.is_some()) {
+    let cookie = cookie(config, node.is_some());
+    findings.extend(cookie.as_ref().ok().and_then(|cookie| weakness(cookie)));
+    let (key, mut no_cookie) = match cookie {
         Ok(_) if targets.is_empty() => (None, None),
         Ok(cookie) => (Some(cookie_key(&cookie, name)), None),
         Err(finding) => (None, Some(finding)),
@@ -205,6 +209,14 @@ fn cookie(config: &Config, runs: bool) -> Result<Zeroizing<String>, Finding> {
         let is_new = error.kind() == std::io::ErrorKind::NotFound
             && !runs
             && !serve.data.join("tern.redb").exists();
+        match crate::cookies::erlang_cookie(&serve.cluster) {
+            Ok(Some(cookie)) if is_new => return Ok(cookie),
+            Err(why) if is_new => {
+                let verdict = Verdict::failure_if(serve.cluster.beginning != Beginning::Alone);
+                return Err(verdict.of("cookie", why.to_string(), share));
+            }
+            Ok(_) | Err(_) => {}
+        }
         return Err(match serve.cluster.beginning == Beginning::Alone {
             _ if !is_new => {
                 Verdict::Skipped.of("cookie", format!("{path}: {error}"), SAME_SETTINGS)
@@ -217,10 +229,15 @@ fn cookie(config: &Config, runs: bool) -> Result<Zeroizing<String>, Finding> {
         });
     }
     let cookie = Zeroizing::new(node::reading::text(&bytes).unwrap_or_default().trim().to_owned());
-    match judge_cookie(&cookie) {
+    match judge_given_cookie(&cookie) {
         Ok(_) => Ok(cookie),
         Err(why) => Err(Verdict::Failure.of("cookie", format!("{path}: {why}"), share)),
     }
+}
+
+fn weakness(cookie: &str) -> Option<Finding> {
+    is_from_erlang(cookie)
+        .then(|| Verdict::Warning.of("cookie", ERLANG_COOKIE_IS_WEAK.into(), ERLANG_COOKIE_ADVICE))
 }
 
 /// Converts the outcome of probing one peer address into a report entry.

@@ -6,6 +6,8 @@ use std::io::Read as _;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::config::unreadable;
+
 /// Size limit for a PEM file, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -17,7 +19,7 @@ pub(super) fn pem_text(path: &str) -> Result<String, String> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path)
         .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
-    if read.map_err(|error| format!("{path}: {error}"))? as u64 == FILE_BYTES_MAX {
+    if read.map_err(|error| format!("{path}: {}", unreadable(&error)))? as u64 == FILE_BYTES_MAX {
         return Err(format!("{path} is too long for a PEM file"));
     }
     let text = node::reading::text(&bytes).map_err(|_| {

@@ -1,0 +1,31 @@
+//! Fuzzes the parsers of configuration files and of Erlang's flags. They must never panic, and an
+//! error must name a line. A line without quotes must mean what it means with quotes.
+
+use server::config::Source;
+use server::config::file::{SyntaxError, parse};
+
+/// Runs the fuzz target on one input.
+pub fn run(bytes: &[u8]) {
+    let Ok(text) = node::reading::text(bytes) else { return };
+    let _ = Source::defaults().add_erl_flags(&text);
+    match parse(&text) {
+        Ok(settings) => settings.iter().for_each(|(_, value)| reads_back(value)),
+        Err(SyntaxError::TooLong) => {}
+        Err(
+            SyntaxError::Toml { line, .. }
+            | SyntaxError::Line { line, .. }
+            | SyntaxError::Json { line },
+        ) => assert!((1..=text.matches(['\n', '\r']).count() + 1).contains(&line), "line {line}"),
+    }
+}
+
+/// Writes a value without quotes. It must be refused, or come back unchanged.
+fn reads_back(value: &str) {
+    let is_syntax = value.starts_with(['"', '\'', '[', '{']) || value.contains(['#', '\n', '\r']);
+    if is_syntax || value.trim() != value {
+        return;
+    }
+    if let Ok(settings) = parse(&format!("first = not@toml\nsecond = {value}\n")) {
+        assert_eq!(settings[1..], [("second".to_owned(), value.to_owned())]);
+    }
+}
