@@ -18,6 +18,9 @@ use sha2::{Digest as _, Sha256};
 pub(crate) use message::{HandedOver, PathEntry, PeerMessage, SendOrder};
 pub(crate) use paths::{Ages, Paths};
 
+/// Minimum time between two requests for the status of a peer that is not known to serve.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(2);
+
 /// The status of one peer: whether it is connected, and whether it is serving devices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Neighbour {
@@ -31,6 +34,8 @@ struct Neighbour {
     draining: bool,
     /// The approximate one-way network delay between the two nodes.
     transit: Duration,
+    /// When this node last repeated its request for the other node's status.
+    asked_at: Option<Instant>,
 }
 
 /// Tracks the status of each peer node, and holds a single queue of outgoing messages for all
@@ -107,6 +112,19 @@ impl Peers {
         // the same connection means that the node is draining.
         neighbour.draining = !serving && (neighbour.serving || neighbour.draining);
         neighbour.serving = serving;
+    }
+
+    /// Asks a peer for its status again, if this node hears it but does not know that it serves.
+    /// Messages between nodes can be dropped, and two nodes that miss each other's status both
+    /// answer the same uplinks.
+    pub(crate) fn ask_standing_again(&mut self, now: Instant, node: NodeId) {
+        let Some(one) = self.neighbours.get_mut(&node) else { return };
+        if !one.within_reach || one.serving {
+            one.asked_at = None;
+        } else if now.since(*one.asked_at.get_or_insert(now)) >= ASK_AGAIN_AFTER {
+            one.asked_at = Some(now);
+            self.tell(node, PeerMessage::Standing { serving: self.serving, asks: true });
+        }
     }
 
     /// Sends another node a message that says whether this node is ready to serve devices.
@@ -226,6 +244,23 @@ fn weight(dev_eui: DevEui, node: NodeId) -> ([u8; 32], NodeId) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_peer_whose_status_was_lost_is_asked_again_until_it_serves() {
+        let (mut peers, other) = (Peers::new(NodeId(1)), NodeId(2));
+        peers.handle_line(other, true, Duration::ZERO);
+        assert!(peers.poll_message().is_some());
+        let asks_at = |peers: &mut Peers, seconds| {
+            peers.ask_standing_again(Instant::from_secs(seconds), other);
+            matches!(peers.poll_message(), Some((_, PeerMessage::Standing { asks: true, .. })))
+        };
+        assert_eq!(
+            [10, 11, 12, 13, 14].map(|at| asks_at(&mut peers, at)),
+            [false, false, true, false, true]
+        );
+        peers.handle_standing(other, true);
+        assert!(!asks_at(&mut peers, 20));
+    }
 
     #[test]
     fn every_node_finds_the_same_home_and_devices_spread_over_all() {
