@@ -15,7 +15,7 @@ FUZZ_TARGETS := phy_payload mac_commands semtech_udp mqtt_packet commands device
   peer_frames peer_messages beacon config_file
 # These tests start many nodes and mostly wait for them. They run side by side, and apart from the
 # tests that measure receive windows.
-WAITING := cluster::discovery:: deploy::
+WAITING := cluster::discovery:: cluster::drops:: deploy::
 # `sim-test` builds this program. `cargo sim` would compile its largest crate once more.
 SIM := target/madsim/sim/sim
 

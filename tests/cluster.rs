@@ -8,6 +8,7 @@ mod clocks;
 mod cookie;
 mod discovery;
 mod disks;
+mod drops;
 mod folders;
 mod join;
 mod kills;

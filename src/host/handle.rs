@@ -285,15 +285,23 @@ impl<W: World> Handle<W> {
     /// that it has acknowledged. While the node drains, its gateways and MQTT clients switch to
     /// other nodes, if there are any. A drained node accepts no new work and must be stopped.
     ///
-    /// Returns immediately if the node has already stopped.
+    /// A node that has already ended cannot drain. Unless it has failed, it writes its uncommitted
+    /// frames to disk instead.
     pub async fn drain(&self) {
-        if self.fatal.borrow_watched().is_some() {
-            return;
-        }
+        let ended = self.fatal.borrow_watched().clone();
         let (done, drained) = once::<W::Runtime, _>();
-        self.local.push(Local::Drain(done));
         let drained = W::Runtime::timeout(DRAIN_MAX, drained);
-        W::Runtime::select2(drained, self.ended()).await;
+        match ended {
+            Some(Ended::Failed(_)) => {}
+            Some(Ended::Removed | Ended::Rejoin | Ended::Again | Ended::Recover) => {
+                self.local.push(Local::BufferFrames(done));
+                let _ = drained.await;
+            }
+            None => {
+                self.local.push(Local::Drain(done));
+                W::Runtime::select2(drained, self.ended()).await;
+            }
+        }
     }
 
     /// Drains the node, and then stops it. If the node is the leader, it first transfers the

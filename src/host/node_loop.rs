@@ -192,7 +192,7 @@ impl<W: World> NodeLoop<W> {
                     if let Some(socket) = self.sockets.get(usize::from(listener))
                         && socket.try_send(to, &bytes).is_err()
                     {
-                        self.node.count_datagram_not_sent();
+                        self.node.count_datagram_not_sent(self.world.now());
                     }
                 }
                 Effect::Write { stream, bytes } => {
@@ -348,6 +348,19 @@ impl<W: World> NodeLoop<W> {
                 self.peers.introduce(|hello| hello.joining = false);
             }
         }
+    }
+
+    pub(crate) fn buffer_frames(&mut self, done: OnceTx<W::Runtime, ()>) {
+        self.handle(Input::BufferFrames);
+        self.do_effects();
+        // Batches become durable in order, so this one completes after the frames.
+        let written = self.disk.commit(Batch::new());
+        detach::<W::Runtime>(async move {
+            if let Err(error) = written.await {
+                tracing::error!(%error, "the frames that were just received are not stored");
+            }
+            answer::<W::Runtime, _>(done, ());
+        });
     }
 
     fn persist(&self, token: Token, key: Vec<u8>, value: Vec<u8>) {

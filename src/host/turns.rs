@@ -168,6 +168,7 @@ impl<W: World> NodeLoop<W> {
                     self.drains.push(done);
                     self.handle(Input::Stop);
                 }
+                Local::BufferFrames(done) => self.buffer_frames(done),
                 Local::Stop => return false,
             }
             self.do_effects();

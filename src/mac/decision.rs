@@ -472,4 +472,8 @@ pub struct RecordTxAck {
     /// Time from the end of the uplink to the receive window, in seconds.
     #[n(11)]
     pub delay_s: u8,
+    /// Set if no gateway was asked to send the downlink, so that its item can be queued again. The
+    /// value is the FCntUp of the uplink for which the item was chosen.
+    #[n(12)]
+    pub requeue_for: Option<u32>,
 }

@@ -22,6 +22,9 @@ use crate::peers::PeerMessage;
 
 /// How long a booting node waits for a Raft leader before it starts serving without one.
 const ALONE_AFTER: Duration = Duration::from_secs(4);
+/// How long a node goes without a leader before it logs the loss of its majority. An election after
+/// a leader's failure takes up to 1.5 s.
+const WARN_AFTER: Duration = Duration::from_secs(2);
 /// Interval between a node's reports to the cluster. Each report says that the node has no uplinks
 /// left waiting to be committed. A node skips the report if the cluster has committed no uplinks
 /// since the previous report.
@@ -45,6 +48,10 @@ pub(crate) struct CutOff {
     pub(crate) has_reported: bool,
     /// The time at which a booting node stops waiting for a Raft leader and starts serving anyway.
     alone_at: Option<Instant>,
+    /// The time at which a serving node without a leader logs the loss of its majority.
+    warn_at: Option<Instant>,
+    /// Whether the node has logged the loss of its majority, and not yet its return.
+    has_warned: bool,
     /// The time of the next check for uncommitted uplinks. If the check finds none, the node
     /// notifies the cluster.
     settle_at: Option<Instant>,
@@ -63,13 +70,19 @@ impl CutOff {
     pub(crate) fn handle_leader(&mut self, now: Now, has_leader: bool) {
         let waits = !has_leader && !self.has_reported;
         self.alone_at = waits.then(|| self.alone_at.unwrap_or(now.instant + ALONE_AFTER));
+        let is_news = !has_leader && self.has_reported && !self.has_warned;
+        self.warn_at = is_news.then(|| self.warn_at.unwrap_or(now.instant + WARN_AFTER));
+        if has_leader && core::mem::take(&mut self.has_warned) {
+            tracing::info!("the majority of the cluster is back");
+        }
         self.since = (!has_leader).then(|| self.since.unwrap_or(now.wall));
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<(Instant, &'static str)> {
         let alone = self.alone_at.map(|at| (at, "start without a leader"));
         let settle = self.settle_at.map(|at| (at, "report about frames"));
-        alone.into_iter().chain(settle).min()
+        let warn = self.warn_at.map(|at| (at, "loss of the majority"));
+        alone.into_iter().chain(settle).chain(warn).min()
     }
 
     /// Records that the Raft log entry at `index` contained an uplink.
@@ -188,6 +201,9 @@ impl Node {
         if self.cut_off.alone_at.take_if(|at| *at <= now.instant).is_some() {
             self.start_alone(now);
         }
+        if self.cut_off.warn_at.take_if(|at| *at <= now.instant).is_some() {
+            self.warn_of_lost_majority();
+        }
         if self.cut_off.settle_at.take_if(|at| *at <= now.instant).is_some() {
             self.report_settled(now);
         }
@@ -232,20 +248,6 @@ impl Node {
         }
     }
 
-    /// Logs a warning that uplinks were dropped because the uplink buffer is full. To avoid
-    /// flooding the log, the warning is repeated only when the total number of dropped uplinks has
-    /// doubled.
-    pub(crate) fn warn_of_full_hold(&self) {
-        let dropped = self.mac.kept_frames().dropped;
-        if dropped.is_power_of_two() {
-            tracing::warn!(
-                dropped,
-                "no room for more frames that wait: the oldest without an acknowledgement are \
-                 lost; raise the setting storage.hold"
-            );
-        }
-    }
-
     /// Ends the wait for a Raft leader at boot, and starts serving without a leader.
     fn start_alone(&mut self, now: Now) {
         if self.phase != Phase::Starting {
@@ -256,11 +258,20 @@ impl Node {
             self.cut_off.alone_at = Some(now.instant + ALONE_AFTER);
             return;
         }
+        self.warn_of_lost_majority();
+        self.serve();
+    }
+
+    fn warn_of_lost_majority(&mut self) {
+        self.cut_off.has_warned = true;
+        let others = self.state.live_members().filter(|(id, _)| *id != self.node);
+        let missing = others.filter(|(id, _)| !self.peers.is_within_reach(*id));
+        let missing: Vec<&str> = missing.map(|(_, member)| &*member.plate.name).collect();
         tracing::warn!(
+            unreachable = missing.join(","),
             "no majority of the cluster answers: this node takes frames, acknowledges them from \
              its granted numbers, and keeps them until the others are back"
         );
-        self.serve();
     }
 
     /// Reports to the cluster that this node has no uncommitted uplinks left. The replicated state

@@ -70,6 +70,8 @@ pub(crate) struct Drain {
     step: Step,
     /// Whether the process exits when the drain is complete.
     ends: bool,
+    /// Whether the node starts again by itself when the drain is complete.
+    restarts: bool,
     /// Time at which the node was taken out of service.
     began: Instant,
     /// Time at which the node entered its current `Step`.
@@ -88,7 +90,7 @@ impl Drain {
     const fn new(now: Instant, has_served: bool) -> Self {
         let step = if has_served { Step::Moving } else { Step::Finishing };
         let (began, since, look_at) = (now, now, now);
-        Self { step, ends: false, began, since, parting_since: None, look_at }
+        Self { step, ends: false, restarts: false, began, since, parting_since: None, look_at }
     }
 
     /// Returns whether the draining node still accepts uplinks directly from gateways.
@@ -174,11 +176,34 @@ impl Node {
             }
         };
         drain.ends |= ends;
+        // A request to stop wins over a pending restart.
+        drain.restarts &= !ends;
         if drain.step == Step::Over {
             self.effects.push_back(Effect::Drained);
         }
         self.phase = Phase::Draining(drain);
         self.go_on_draining(now);
+    }
+
+    /// Drains this node as for a shutdown, and then emits [`Effect::Restart`].
+    pub(crate) fn drain_and_restart(&mut self, now: Now) {
+        if sabotage::planted(Bug::RestartUndrained) {
+            return self.effects.push_back(Effect::Restart);
+        }
+        self.drain(now, false);
+        if let Phase::Draining(drain) = &mut self.phase {
+            (drain.ends, drain.restarts) = (true, true);
+        }
+    }
+
+    /// Stops taking frames at once, and buffers those that are not committed yet. This is for a
+    /// node that must restart without a drain, because it changes its cluster.
+    pub(crate) fn buffer_frames(&mut self, now: Now) {
+        self.halted = true;
+        self.announce();
+        if !sabotage::planted(Bug::RestartUndrained) {
+            self.mac.buffer_uncommitted(now);
+        }
     }
 
     /// Cancels a drain that an operator requested, and puts the node back into service. Does
@@ -220,9 +245,11 @@ impl Node {
                     if is_held {
                         let frames = self.mac.frames_in_hand();
                         tracing::warn!(frames, "the log has not decided all frames in time");
+                        self.mac.buffer_uncommitted(now);
                     }
                     self.part(now, &mut drain);
                 }
+                Step::Over if drain.restarts => self.effects.push_back(Effect::Restart),
                 Step::Over => self.effects.push_back(Effect::Drained),
                 Step::Moving => {}
             }

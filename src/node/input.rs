@@ -215,6 +215,9 @@ pub enum Input {
     /// Begin a graceful shutdown. The node finishes processing everything that it has acknowledged,
     /// and then emits [`crate::Effect::Drained`].
     Stop,
+    /// The node is about to restart without a drain. It stops taking frames, and writes those that
+    /// are not committed yet to its disk.
+    BufferFrames,
 }
 
 /// Describes the source of an incoming connection.

@@ -5,6 +5,7 @@ pub mod broker;
 pub mod command_down;
 mod cut_off;
 mod drain;
+mod drops;
 mod effect;
 pub mod event_json;
 mod gauges;

@@ -27,6 +27,7 @@ use crate::api::{Api, ApiSettings, View};
 use crate::broker::{Broker, BrokerConfig, BrokerView};
 use crate::cut_off::CutOff;
 use crate::drain::Drain;
+use crate::drops::DropReason;
 use crate::effect::{AppliedRows, Effect};
 use crate::event_json;
 use crate::gauges::Readings;
@@ -321,6 +322,7 @@ impl Node {
             Input::PeerSilent { node } => self.handle_peer_silent(now, NodeId(node)),
             Input::Peer { from, bytes } => self.handle_peer(now, NodeId(from), &bytes),
             Input::Stop => self.drain(now, true),
+            Input::BufferFrames => self.buffer_frames(now),
         }
         self.settle(now);
     }
@@ -335,9 +337,10 @@ impl Node {
         index: u64,
         entry: &Entry,
     ) -> Result<AppliedRows, ApplyError> {
-        let Applied { replies, rows, drop_below, changes, retained } =
+        let Applied { replies, rows, drop_below, changes, retained, dropped } =
             self.state.apply(index, entry)?;
         self.mac.handle_log_time(now.instant, self.state.frame_ticks());
+        self.count_applied_drops(now, &dropped, &rows);
         let view = BrokerView { now, state: &self.state };
         self.broker.handle_rows(view, &rows);
         for (request, message) in &retained {
@@ -391,7 +394,8 @@ impl Node {
     }
 
     /// Counts a datagram that could not be sent.
-    pub fn count_datagram_not_sent(&mut self) {
+    pub fn count_datagram_not_sent(&mut self, now: Now) {
+        self.metrics.drops.add(now, DropReason::DatagramNotSent, 1, "");
         self.metrics.count("tern_network_total", "datagram_not_sent");
     }
 
@@ -530,23 +534,7 @@ impl Node {
             self.broker.handle_call(view, call, query);
         }
         self.broker.tell_peers(view);
-        self.metrics.add(
-            "tern_mqtt_refused_total",
-            "not_forwarded",
-            self.broker.take_unforwarded(),
-        );
-        let (unread, overflowed) = (self.broker.take_unread(), self.broker.take_overflowed());
-        self.metrics.add("tern_mqtt_refused_total", "slow_reader_qos0", unread);
-        self.metrics.add("tern_mqtt_refused_total", "slow_reader_queue", overflowed);
-        let missed = self.broker.take_events_missed();
-        self.metrics.add("tern_mqtt_refused_total", "event_not_found", missed);
-        for note in self.broker.take_notes() {
-            let (name, reason) = show::note_metric(&note);
-            self.metrics.count(name, reason);
-            if let Some(line) = show::broker(now, &note) {
-                self.show(now, line);
-            }
-        }
+        self.count_broker_drops(now);
         match self.api.take_drain() {
             Some(true) => self.drain(now, false),
             Some(false) => self.end_drain(),

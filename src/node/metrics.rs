@@ -8,6 +8,7 @@ use clock::Duration;
 use mac::Step;
 
 use crate::api::wire::{Metric, MetricKind, Sample};
+use crate::drops::Drops;
 
 /// The names of the counters, with their help texts. Each counter has a single label, `reason`.
 const COUNTERS: [(&str, &str); 10] = [
@@ -129,12 +130,13 @@ pub struct Metrics {
     counters: BTreeMap<(&'static str, &'static str), u64>,
     accepted: Histogram,
     answered: Histogram,
+    pub(crate) drops: Drops,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
         let (accepted, answered) = (Histogram::new(&FRAME_MS), Histogram::new(&FRAME_MS));
-        Self { counters: BTreeMap::new(), accepted, answered }
+        Self { counters: BTreeMap::new(), accepted, answered, drops: Drops::default() }
     }
 }
 
@@ -176,7 +178,7 @@ impl Metrics {
             let samples = of_name.map(|(key, value)| sample(key, value)).collect();
             Metric { name, help, kind: MetricKind::Counter, samples }
         };
-        COUNTERS.iter().map(family).collect()
+        COUNTERS.iter().map(family).chain([self.drops.metric()]).collect()
     }
 
     /// Returns the uplink latency histograms, for the HTTP layer to render.

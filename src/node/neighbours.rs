@@ -50,6 +50,7 @@ impl Node {
     /// Handles a message from the state machine of another node.
     pub(crate) fn handle_peer(&mut self, now: Now, from: NodeId, bytes: &Bytes) {
         self.handle_heard(now, from);
+        self.peers.ask_standing_again(now.instant, from);
         let Some(message) = PeerMessage::decode(bytes) else {
             return self.metrics.count("tern_network_total", "peer_message_unknown");
         };
@@ -76,7 +77,7 @@ impl Node {
                 self.handle_pong(from, Pulse { applied, boot, kept: kept.unwrap_or(0) });
             }
             PeerMessage::Hears { nodes } => self.handle_hears(now, from, nodes),
-            PeerMessage::Reboot { boot } => self.handle_reboot(from, boot),
+            PeerMessage::Reboot { boot } => self.handle_reboot(now, from, boot),
             PeerMessage::Keep { frame } => self.handle_keep(now, from, frame.into()),
             PeerMessage::Kept { name } => {
                 if let Some(name) = FrameName::from_bytes(&name) {

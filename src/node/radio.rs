@@ -11,6 +11,7 @@ use mac::LogEvent;
 use store::{Command, Proposal};
 
 use crate::broker::BrokerView;
+use crate::drops::DropReason;
 use crate::effect::Effect;
 use crate::event_json;
 use crate::machine::{Node, Phase, state_view};
@@ -33,6 +34,9 @@ impl Node {
             Ok(()) => self.metrics.count("tern_uplinks_total", "taken_up"),
             Err(error) => {
                 self.metrics.count("tern_uplinks_refused_total", error.reason());
+                if matches!(error, mac::UplinkError::Overloaded { .. }) {
+                    self.metrics.drops.add(now, DropReason::UplinkOverload, 1, "");
+                }
                 self.show(now, show::refused_uplink(now, gateway, &error));
             }
         }
@@ -118,12 +122,11 @@ impl Node {
                     mac::What::Sent { .. }
                     | mac::What::GatewayRefused { .. }
                     | mac::What::NotSent(_)
+                    | mac::What::ItemUnsent
                     | mac::What::GivenUp => "tern_downlinks_total",
                 };
                 self.metrics.count(name, verdict.what.reason());
-                if matches!(verdict.what, mac::What::Dropped { .. }) {
-                    self.warn_of_full_hold();
-                }
+                self.count_dropped_uplink(now, &verdict);
                 tracing::debug!(dev_eui = %verdict.dev_eui, "{}", verdict.what);
                 return self.show(now, show::verdict(now, &verdict));
             }

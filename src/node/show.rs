@@ -87,6 +87,7 @@ pub(crate) fn verdict(now: Now, verdict: &Verdict) -> WatchLine {
         What::NotSent(reason) => {
             ("downlink", WatchLevel::Bad, of_not_sent(*reason).map(str::to_owned))
         }
+        What::ItemUnsent => ("downlink", WatchLevel::Note, None),
         What::GivenUp => ("uplink", WatchLevel::Bad, None),
     };
     let mut line = WatchLine::new(now, kind, level, verdict.what.to_string());

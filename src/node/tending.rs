@@ -14,7 +14,6 @@ use store::limits::{ELAPSED_MICROS_MAX_LEVEL_2, RELEASED_LEVEL, RETURN_LEVEL};
 use store::{ClusterSettings, MemberStatus, State};
 
 use crate::broker::BrokerView;
-use crate::effect::Effect;
 use crate::machine::{Node, Phase};
 use crate::own::Own;
 use crate::peers::PeerMessage;
@@ -208,10 +207,10 @@ impl Node {
     }
 
     /// Restarts this node's services at the leader's request.
-    pub(crate) fn handle_reboot(&mut self, from: NodeId, boot: u64) {
+    pub(crate) fn handle_reboot(&mut self, now: Now, from: NodeId, boot: u64) {
         if self.leader == Some(from) && boot == self.boot && self.phase == Phase::Serving {
             tracing::warn!("this node was cut off and starts its services anew, as configured");
-            self.effects.push_back(Effect::Restart);
+            self.drain_and_restart(now);
         }
     }
 }

@@ -208,6 +208,7 @@ impl NodeView for NodeFacts<'_> {
             applied: self.applied,
             cluster_id,
             cluster_name,
+            dropped: self.metrics.drops.list(),
             ..self.info.clone()
         }
     }

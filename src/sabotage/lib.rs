@@ -100,6 +100,8 @@ bugs! {
     UpperHalfFrozen: "upper-half-frozen", ["expect"], "fcnt16_wrap";
     /// A node shuts down without waiting for its pending uplinks to be committed.
     FramesDroppedAtStop: "frames-dropped-at-stop", ["S7"], "lone_node_stops";
+    /// A node that restarts after a partition drops the uplinks that it has just received.
+    RestartUndrained: "restart-undrained", ["S7"], "netsplit_reboot_busy";
 
     // The following deliberate bugs affect uplinks that the cluster cannot commit immediately.
     /// A delayed uplink is rejected if a newer one has already been committed.
@@ -155,6 +157,8 @@ bugs! {
     ItemHandedOutTwice: "item-handed-out-twice", ["S8"], "first_light";
     /// An unconfirmed downlink is wrongly queued again if no TX_ACK arrives.
     RequeuedAfterSilence: "requeued-after-silence", ["S8"], "rough_weather";
+    /// A queue item that a join flushes or that no gateway confirms leaves no event.
+    ItemDroppedSilently: "item-dropped-silently", ["S8"], "netsplit_queued_downlinks";
     /// An unacknowledged confirmed downlink is retried forever.
     ConfirmedWithoutEnd: "confirmed-without-end", ["S8"], "first_light";
     /// A device's queued downlinks are sent newest first instead of oldest first.

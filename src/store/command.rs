@@ -9,7 +9,7 @@ use mac::{
 };
 use minicbor::{Decode, Encode};
 
-use crate::limits::LATE_LEVEL;
+use crate::limits::{ITEM_OUTCOME_LEVEL, LATE_LEVEL};
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, PasswordHash, QueueItem,
     Tenant, TenantUser, User,
@@ -448,6 +448,9 @@ impl Command {
     pub fn keep_to_level(&mut self, level: u32) {
         if let Self::AcceptUplink(uplink) = self {
             uplink.late &= level >= LATE_LEVEL;
+        }
+        if let Self::RecordTxAck(record) = self {
+            record.requeue_for.take_if(|_| level < ITEM_OUTCOME_LEVEL);
         }
         if level >= 3 {
             return;

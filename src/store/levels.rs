@@ -2,8 +2,8 @@
 
 use crate::apply::IMPORT_LEVEL;
 use crate::limits::{
-    BROKER_LEVEL, CLOCKS_LEVEL, DISSOLVE_LEVEL, LATE_LEVEL, LOOKUP_LEVEL, MQTT_LIMITS_LEVEL,
-    RETURN_LEVEL, SESSION_BATCHES_LEVEL, SESSIONS_LEVEL,
+    BROKER_LEVEL, CLOCKS_LEVEL, DISSOLVE_LEVEL, ITEM_OUTCOME_LEVEL, LATE_LEVEL, LOOKUP_LEVEL,
+    MQTT_LIMITS_LEVEL, RETURN_LEVEL, SESSION_BATCHES_LEVEL, SESSIONS_LEVEL,
 };
 
 /// The instruction shown to an operator who tries to use a feature that the cluster has not enabled
@@ -24,6 +24,7 @@ const FEATURES: &[(u32, &str)] = &[
     (BROKER_LEVEL, "MQTT rules, imported passwords, shared subscriptions and stored wills"),
     (DISSOLVE_LEVEL, "joining another cluster that discovery finds, while this one is empty"),
     (crate::limits::ABP_RESTART_LEVEL, "the receive windows of an ABP device that restarts"),
+    (ITEM_OUTCOME_LEVEL, "downlinks that stay queued if they reached no gateway"),
     (SESSION_BATCHES_LEVEL, "ending many MQTT sessions without delaying frames"),
     (MQTT_LIMITS_LEVEL, "higher MQTT limits, and changing them with `tern cluster set`"),
 ];

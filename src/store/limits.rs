@@ -93,6 +93,9 @@ pub const SESSION_BATCHES_LEVEL: u32 = 10;
 /// The work of one log entry, beyond which more work is left to the next entry. See
 /// [`crate::State::steps_of`].
 pub const ENTRY_STEPS: usize = 5_000;
+/// From this feature level on, a queue item that reached no gateway is queued again, and an item
+/// that leaves the queue without a `txack` or `ack` event gets a `log` event.
+pub const ITEM_OUTCOME_LEVEL: u32 = 10;
 /// Maximum number of MQTT will messages that the cluster stores.
 pub const WILLS_MAX: usize = 50_000;
 /// Maximum total size of the stored MQTT will messages, in bytes.

@@ -93,6 +93,8 @@ pub(crate) enum Local<R: AsyncRuntime> {
     /// and messages that the node has already acknowledged. The channel is notified when the node
     /// has finished draining.
     Drain(OnceTx<R, ()>),
+    /// Write the uncommitted frames to disk. The channel is notified when they are durable.
+    BufferFrames(OnceTx<R, ()>),
     /// Stop the node's main loop.
     Stop,
 }

@@ -25,6 +25,7 @@ use super::hold::FrameName;
 use super::holding::LAST_CALL;
 use super::memory::{Answer, REPEATS_MAX, Repeat};
 use super::paths::{candidates, latest, no_path, reachable, window_slot};
+use super::requeue::{unsent_report, with_item};
 use super::sending::{Numbered, Outgoing, SendingId};
 use super::views::{Devices, SessionView};
 use crate::transition::{ItemState, Plan, QueueItem, plan};
@@ -149,6 +150,7 @@ impl Mac {
                 home_epoch: answer.home_epoch,
                 f_cnt_down: answer.f_cnt_down,
                 item_id: answer.item_id,
+                requeue_for: None,
                 is_repeat: true,
                 reported: answer.sent,
             };
@@ -176,6 +178,7 @@ impl Mac {
         request: RequestId,
         reply: PlanReply,
     ) {
+        self.requeue_overdue(now, request, &reply);
         let Some((id, mut flow)) = self.flows.take(Link::Request(request)) else { return };
         let asked = match &flow.stage {
             Stage::Planning { request: asked, plan, .. } if *asked == request => Some(plan.cursor),
@@ -190,6 +193,7 @@ impl Mac {
             | Stage::Done => None,
         };
         if let Some(cursor) = asked {
+            let unsent = unsent_report(&flow).and_then(|report| with_item(report, &reply));
             match reply {
                 PlanReply::Planned { requests, item, f_pending, grant, .. } => {
                     if let (Body::Data(body), Some(grant)) = (&flow.body, grant) {
@@ -200,6 +204,9 @@ impl Mac {
                     self.planned(now, devices, &mut flow, &requests, item, f_pending);
                 }
                 PlanReply::Gone => self.done(now, &mut flow),
+            }
+            if let Some(report) = unsent.filter(|_| !matches!(flow.stage, Stage::Sending)) {
+                self.report(now, report);
             }
         }
         self.flows.put(id, flow);
@@ -268,7 +275,9 @@ impl Mac {
         let item_id = content.item.as_ref().map(|item| item.item_id);
         let home_epoch = grant.home_epoch;
         let (is_repeat, reported) = (false, false);
-        let numbered = Numbered { epoch, home_epoch, f_cnt_down, item_id, is_repeat, reported };
+        let requeue_for = item_id.map(|_| body.accept.f_cnt);
+        let numbered =
+            Numbered { epoch, home_epoch, f_cnt_down, item_id, requeue_for, is_repeat, reported };
         self.remember(now, &flow.key, &bytes, &numbered);
         self.send_data(now, devices, flow, question, (bytes, numbered));
         true

@@ -273,6 +273,9 @@ pub enum What {
     /// The node could not send a downlink in response to a device's uplink.
     #[error("no downlink: {0}")]
     NotSent(#[from] NotSent),
+    /// The cluster chose a queue item for a downlink that reached no gateway.
+    #[error("a queued downlink reached no gateway")]
+    ItemUnsent,
     /// The node abandoned a frame because its proposal to the Raft log timed out.
     #[error("the log does not answer: frame given up")]
     GivenUp,
@@ -350,6 +353,7 @@ impl What {
             Self::NotSent(NotSent::NoNumber) => "no_number",
             Self::NotSent(NotSent::NotGranted) => "not_granted",
             Self::NotSent(NotSent::NoKey) => "no_key",
+            Self::ItemUnsent => "item_unsent",
             Self::GivenUp => "given_up",
         }
     }

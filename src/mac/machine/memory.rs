@@ -118,6 +118,13 @@ impl AnswerMemory {
         self.by_age.push_back((now, dev_eui));
     }
 
+    /// Forgets the device's cached response if it carries this queue item.
+    pub(super) fn forget_item(&mut self, dev_eui: DevEui, item_id: [u8; 16]) {
+        if self.by_device.get(&dev_eui).is_some_and(|(_, answer)| answer.item_id == Some(item_id)) {
+            self.by_device.remove(&dev_eui);
+        }
+    }
+
     /// Looks up the cached response for a retransmitted uplink. A cached response can be resent at
     /// most `REPEATS_MAX` times, and each cache hit counts as one resend.
     pub(super) fn repeat(

@@ -30,6 +30,7 @@ mod late_copies;
 mod memory;
 mod mic_budget;
 mod paths;
+mod requeue;
 mod rest;
 mod sending;
 mod unread;
@@ -66,6 +67,7 @@ use holding::LATE_AFTER;
 use late_copies::RecentFrames;
 use memory::{AnswerMemory, LogLimit, LogTime, Records, Refusals};
 use mic_budget::MicBudget;
+use requeue::OverduePlans;
 use sending::Sendings;
 use unread::Unread;
 
@@ -147,6 +149,7 @@ pub struct Mac {
     recent: RecentFrames,
     mic_budget: MicBudget,
     records: Records,
+    overdue_plans: OverduePlans,
     log_limit: LogLimit,
     calendar: Calendar,
     log_time: LogTime,
@@ -177,6 +180,7 @@ impl Mac {
             recent: RecentFrames::default(),
             mic_budget: MicBudget::default(),
             records: Records::default(),
+            overdue_plans: OverduePlans::default(),
             log_limit: LogLimit::default(),
             calendar: Calendar::default(),
             log_time: LogTime::default(),
@@ -234,7 +238,8 @@ impl Mac {
                     flow.stage = Stage::Planning { request, plan, again: false, until };
                     flow.deadline = until;
                 }
-                Stage::Planning { again: false, .. } => {
+                Stage::Planning { request, again: false, .. } => {
+                    self.overdue_plans.insert(now.instant, request, &flow);
                     self.answer_unplanned(now, devices, &mut flow);
                 }
                 Stage::Deciding { again: false, .. } => {

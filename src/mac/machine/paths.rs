@@ -93,6 +93,7 @@ impl Candidate {
             eirp_dbm: self.window.eirp_dbm,
             modulation: self.window.modulation,
             delay_s: u8::try_from(self.window.delay.as_secs()).unwrap_or(u8::MAX),
+            requeue_for: None,
         }
     }
 }

@@ -1,9 +1,12 @@
-//! Determines whether this node can shut down without losing an uplink or a pending downlink.
+//! Determines whether this node can shut down without losing an uplink or a pending downlink, and
+//! buffers its uplinks if it cannot wait for that.
 
-use clock::{Duration, Instant};
+use clock::{Duration, Instant, Now};
 
 use super::Mac;
-use super::flow::{Flow, Stage};
+use super::effect::What;
+use super::flow::{Body, Flow, Stage};
+use crate::{AcceptUplink, RECEPTIONS_MAX};
 
 /// How long a node that is shutting down waits for a peer's downlink, so that it can pass the
 /// downlink to a gateway. The peer normally needs `config.dedup + config.downlink_wait` to respond
@@ -12,6 +15,26 @@ use super::flow::{Flow, Stage};
 const OTHERS_ANSWER: Duration = Duration::from_millis(300);
 
 impl Mac {
+    /// Buffers on disk every uplink that is not committed yet. The node proposes these uplinks
+    /// after its next start.
+    pub fn buffer_uncommitted(&mut self, now: Now) {
+        let uncommitted = |flow: &Flow| {
+            let Body::Data(body) = &flow.body else { return None };
+            let is_open = matches!(
+                flow.stage,
+                Stage::Away { .. } | Stage::Collecting | Stage::Deciding { .. }
+            );
+            let receptions = flow.heard.iter().map(|heard| heard.reception.clone());
+            let receptions = receptions.take(RECEPTIONS_MAX).collect();
+            (is_open && !body.repeat).then(|| AcceptUplink { receptions, ..body.accept.clone() })
+        };
+        for accept in self.flows.iter().filter_map(uncommitted).collect::<Vec<_>>() {
+            if !self.propose_late(now, &accept) {
+                self.verdict(now, accept.dev_eui, None, What::Dropped { f_cnt: accept.f_cnt });
+            }
+        }
+    }
+
     /// Returns true if the node has unfinished work. Unfinished work means an uncommitted uplink,
     /// an unsent response or an uncommitted TX_ACK report.
     #[must_use]

@@ -44,6 +44,9 @@ pub(super) struct Numbered {
     pub(super) home_epoch: u32,
     pub(super) f_cnt_down: u32,
     pub(super) item_id: Option<[u8; 16]>,
+    /// See [`crate::RecordTxAck::requeue_for`]. `None` without an item, and for a resend, whose
+    /// item might have left before.
+    pub(super) requeue_for: Option<u32>,
     /// Whether this downlink is a resend of one that this node sent earlier. A resent downlink
     /// needs no disk write, because its frame counter was recorded the first time.
     pub(super) is_repeat: bool,
@@ -217,8 +220,9 @@ impl Mac {
                 self.ask_next(now, id, sending);
             } else {
                 self.verdict(now, sending.frame.dev_eui, None, What::GivenUp);
-                self.sendings.close(&sending);
-                self.answer_ended(now, id);
+                let has_item = sending.frame.numbered.is_some_and(|one| one.item_id.is_some());
+                let best = sending.frame.candidates.pop_front().filter(|_| has_item);
+                self.end(now, id, &sending, Some(TxStatus::TooLate), best.map(|best| (0, best)));
             }
         }
     }
@@ -272,9 +276,8 @@ impl Mac {
         };
         let dev_eui = sending.frame.dev_eui;
         if sending.frame.numbered.is_some_and(|numbered| numbered.item_id.is_some()) {
-            // If the downlink carried a queued payload, the application learns of the failure
-            // through the Raft log. Do not publish a local `log` event as well, or the application
-            // would be notified twice.
+            // The item either returns to the queue, or ends in a replicated `log` event. A local
+            // one would notify the application twice.
             self.verdict(now, dev_eui, None, What::NotSent(why));
         } else {
             self.not_sent(now, dev_eui, why);
@@ -308,10 +311,9 @@ impl Mac {
                 if status == Some(TxStatus::Ok) {
                     self.answers.mark_sent(dev_eui, numbered.f_cnt_down);
                 }
-                let record = candidate.record(dev_eui, numbered, status, downlink_id);
-                let request = self.draw_request();
-                self.records.insert(now.instant, request, record.clone());
-                self.effects.push_back(Effect::Record { request, record });
+                let mut record = candidate.record(dev_eui, numbered, status, downlink_id);
+                record.requeue_for = numbered.requeue_for.filter(|_| sending.asked.is_empty());
+                self.report(now, record);
             }
         }
         self.answer_ended(now, id);

@@ -39,6 +39,11 @@ impl Figures {
 }
 
 impl Broker {
+    /// Adds messages that the cluster dropped from persistent sessions to the `$SYS` statistics.
+    pub const fn count_dropped(&mut self, messages: u64) {
+        self.figures.dropped += messages;
+    }
+
     /// Publishes the broker's `$SYS` statistics if an update is due. Messages under
     /// `$SYS/broker/..` are delivered only to this node's clients. Messages under
     /// `$SYS/brokers/NODE/..` are delivered to clients on all nodes.

@@ -80,6 +80,7 @@ pub(crate) fn examine(config: &Config) -> std::io::Result<Vec<Finding>> {
     let remark =
         |text: &&str| Verdict::Warning.of("settings", (*text).into(), "check these settings");
     findings.extend(config.remarks.iter().map(remark));
+    findings.extend(node.map(Node::dropped).unwrap_or_default());
     findings.extend(node.map(Node::discovery).unwrap_or_default());
     if node.is_none() && config.serve.cluster.discovery.provider.is_some() {
         let text = "not checked, and neither are the nodes that it would find".to_owned();

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use node::api::wire::{ClusterInfo, Health, NodeInfo, NodeState};
+use node::api::wire::{ClusterInfo, DropInfo, Health, NodeInfo, NodeState};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
@@ -101,6 +101,23 @@ impl Node {
             || listen.mqtt != serve.mqtt.to_string()
             || !listen.gateways.iter().cloned().eq(serve.gateways.iter().map(ToString::to_string))
             || (!cluster_name.is_empty() && *cluster_name != serve.cluster_name)
+    }
+
+    /// Reports the data that the node has dropped since its start, one entry for each reason.
+    pub(super) fn dropped(&self) -> Vec<Finding> {
+        let Some(info) = &self.info else { return Vec::new() };
+        if info.dropped.is_empty() {
+            return vec![ok("dropped", "nothing since the node's start".to_owned())];
+        }
+        let finding = |one: &DropInfo| {
+            let when = one.last_at.map(|at| format!(", the last at {at}")).unwrap_or_default();
+            let mut text = format!("{}: {}{when}", one.description, one.count);
+            if !one.subject.is_empty() {
+                text = format!("{text}, of {:?}", one.subject);
+            }
+            Verdict::Warning.of("dropped", text, &one.advice)
+        };
+        info.dropped.iter().map(finding).collect()
     }
 
     /// Checks the status of the node's peer discovery. The returned list has one entry, or is empty

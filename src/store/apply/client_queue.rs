@@ -9,7 +9,7 @@ use mqtt::TopicName;
 use sabotage::Bug;
 
 use super::shares::shared_place;
-use super::{Applied, Change, Decision};
+use super::{Applied, Change, Decision, Dropped};
 use crate::client_session::{Marks, Pointer, Queued, Retained, StoredMessage};
 use crate::limits::{QUEUED_BYTES_MAX, RETURN_LEVEL, SESSION_QUEUE_MAX, SESSIONS_LEVEL};
 use crate::subscriptions::Interest;
@@ -80,7 +80,8 @@ impl State {
             self.owned_session(&message.publisher, fence).map_err(|_| Refusal::Fenced)?;
         }
         if message.retain {
-            self.check_retained(message)?;
+            let dropped = Dropped::NotRetained { topic: message.topic.clone() };
+            self.check_retained(message).inspect_err(|_| applied.dropped.push(dropped))?;
         }
         let mut receivers = Vec::new();
         let number = self.core.last_message + 1;
@@ -116,13 +117,13 @@ impl State {
                 self.queue_for(&client_id, place, applied);
                 while by_session
                     && self.index.queue_bytes.of(&client_id) > own_max
-                    && self.drop_oldest_message(&client_id)
+                    && self.drop_oldest_message(&client_id, applied)
                 {}
             }
         }
         while by_session && self.index.queued_bytes > bytes_max {
             let heaviest = self.index.queue_bytes.heaviest().map(str::to_owned);
-            if !heaviest.is_some_and(|client_id| self.drop_oldest_message(&client_id)) {
+            if !heaviest.is_some_and(|client_id| self.drop_oldest_message(&client_id, applied)) {
                 break;
             }
         }
@@ -134,7 +135,7 @@ impl State {
     /// they do not count towards the queue's byte limit.
     ///
     /// * Returns `false` if the queue contains no client-published message.
-    fn drop_oldest_message(&mut self, client_id: &str) -> bool {
+    fn drop_oldest_message(&mut self, client_id: &str, applied: &mut Applied) -> bool {
         let queue = self.client_session(client_id).map(|session| session.queue.iter());
         let is_message = |place: &Queued| matches!(place.pointer, Pointer::Message(_));
         let oldest = queue.into_iter().flatten().find(|(_, place)| is_message(place));
@@ -146,6 +147,7 @@ impl State {
             session.dropped = session.dropped.saturating_add(1);
         });
         self.release(client_id, pointer);
+        applied.dropped.push(Dropped::QueueFull { client_id: client_id.to_owned() });
         true
     }
 
@@ -222,6 +224,7 @@ impl State {
             }
         });
         for pointer in lost {
+            applied.dropped.push(Dropped::QueueFull { client_id: client_id.to_owned() });
             self.release(client_id, pointer);
         }
         if let Some(node) = connected {

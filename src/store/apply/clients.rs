@@ -10,7 +10,7 @@ use mac::NodeId;
 use mqtt::Subscription;
 use sabotage::Bug;
 
-use super::{Applied, Change, Decision};
+use super::{Applied, Change, Decision, Dropped};
 use crate::client_session::ClientSession;
 use crate::limits::{
     BROKER_LEVEL, CLEANED_HOLD_MICROS, ENTRY_STEPS, MQTT_LIMITS_LEVEL, SESSION_BATCHES_LEVEL,
@@ -243,7 +243,10 @@ impl State {
                 .cloned()
         {
             steps += self.client_session(&client_id).map_or(1, ClientSession::steps);
-            self.end_session(&client_id, applied);
+            let messages = self.end_session(&client_id, applied);
+            if messages > 0 {
+                applied.dropped.push(Dropped::SessionExpired { client_id, messages });
+            }
         }
     }
 
@@ -263,16 +266,19 @@ impl State {
         if !self.ends_in_batches() {
             return Err(crate::levels::lacking(SESSION_BATCHES_LEVEL));
         }
-        names.iter().for_each(|name| self.end_session(name, applied));
+        for name in names {
+            self.end_session(name, applied);
+        }
         Ok(Reply::Done)
     }
 
-    fn end_session(&mut self, client_id: &str, applied: &mut Applied) {
-        if let Some(session) = self.drop_session(client_id, applied) {
-            let (node, fence) = (session.node, session.fence);
-            let client_id = session.client_id.clone();
-            applied.changes.push(Change::ClientEnded { client_id, node, fence });
-        }
+    /// Returns the number of messages that were still queued.
+    fn end_session(&mut self, client_id: &str, applied: &mut Applied) -> u64 {
+        let Some(session) = self.drop_session(client_id, applied) else { return 0 };
+        let (node, fence) = (session.node, session.fence);
+        let client_id = session.client_id.clone();
+        applied.changes.push(Change::ClientEnded { client_id, node, fence });
+        u64::try_from(session.queue.len()).unwrap_or(u64::MAX)
     }
 
     fn drop_session(

@@ -186,7 +186,7 @@ impl State {
         let flush = self.device_profiles.get(&profile).is_some_and(|p| p.flush_queue_on_activate);
         self.retire_sessions(dev_eui);
         let retired = self.retired.get(&(dev_eui, given.dev_addr)).copied();
-        let moment = self.moment();
+        let (moment, queue) = (self.moment(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
             device.remember_sessions(moment);
             let epoch = SessionEpoch(device.last_epoch.0.saturating_add(1));
@@ -199,6 +199,7 @@ impl State {
             device.session = Some(session);
             end_flights(device, flush)
         });
+        self.log_dropped_items(dev_eui, &queue, applied);
         self.write_lost(dev_eui, lost.unwrap_or_default(), applied);
         applied.changes.push(Change::Device(dev_eui));
         applied.changes.push(Change::DeviceQueue(dev_eui));
@@ -211,13 +212,14 @@ impl State {
             return Err(Refusal::NotFound(format!("activation of device {dev_eui}")));
         }
         self.retire_sessions(dev_eui);
-        let moment = self.moment();
+        let (moment, queue) = (self.moment(), self.queue_of(dev_eui));
         let lost = self.change_device(dev_eui, |device| {
             device.remember_sessions(moment);
             device.session = None;
             device.pending_session = None;
             end_flights(device, false)
         });
+        self.log_dropped_items(dev_eui, &queue, applied);
         self.write_lost(dev_eui, lost.unwrap_or_default(), applied);
         applied.changes.push(Change::Device(dev_eui));
         applied.changes.push(Change::DeviceQueue(dev_eui));

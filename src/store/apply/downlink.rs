@@ -5,7 +5,8 @@
 //! item that is sent as a confirmed downlink stays in the device's queue until a later uplink
 //! reveals whether the device received it. The queue stores the frame counter of each confirmed
 //! downlink that awaits an acknowledgement. An unconfirmed downlink stays in the device's queue
-//! until the gateway's TX_ACK or the device's next uplink arrives, whichever comes first.
+//! until the gateway's TX_ACK or the device's next uplink arrives, whichever comes first. An item
+//! whose downlink reached no gateway is queued again.
 
 use lorawan::TxStatus;
 use mac::transition::{self, DiscardReason, Plan};
@@ -15,6 +16,7 @@ use sabotage::Bug;
 use super::rows::Rows;
 use super::uplink::is_scarce;
 use super::{Applied, Change};
+use crate::limits::ITEM_OUTCOME_LEVEL;
 use crate::model::{Device, ItemState, QueueItem, Tags};
 use crate::{Event, Id, LogCode, LogLevel, Reply, State, TxAckEvent};
 
@@ -131,7 +133,16 @@ impl State {
         if let Some(reply) = device.reply_to(request) {
             return reply;
         }
-        let outcome = self.change_device(record.dev_eui, |device| settle(device, record));
+        let reports_all = self.core.feature_level >= ITEM_OUTCOME_LEVEL;
+        let outcome = self.change_device(record.dev_eui, |device| {
+            if reports_all && requeue(device, record) {
+                return Outcome { sent: false, failed: None, queue_changed: true };
+            }
+            let mut outcome = settle(device, record);
+            // The report of a later downlink might have overtaken this one.
+            outcome.sent |= reports_all && outcome.queue_changed && outcome.failed.is_none();
+            outcome
+        });
         let Some(outcome) = outcome else { return Reply::Done };
         let Some(device) = self.devices.get(&record.dev_eui).cloned() else { return Reply::Done };
         if outcome.queue_changed {
@@ -200,6 +211,17 @@ fn mark(queue: &mut Vec<QueueItem>, plan: &Plan, number: Option<u32>, now: clock
             Some(_) | None => ItemState::HandedOut,
         };
     }
+}
+
+/// Queues an item again whose downlink reached no gateway. Returns false if the report is of
+/// another kind, or if an item was chosen for another uplink since, which must not be overtaken.
+fn requeue(device: &mut Device, record: &RecordTxAck) -> bool {
+    let is_latest = device.session.as_ref().is_some_and(|session| {
+        session.epoch == record.session_epoch && session.item_for == record.requeue_for
+    });
+    let item = device.queue.iter_mut().find(|item| Some(item.id.0) == record.item_id);
+    let item = item.filter(|_| is_latest && record.requeue_for.is_some());
+    item.map(|item| item.state = ItemState::Queued).is_some()
 }
 
 /// Updates a device's session and queue according to the gateway's TX_ACK report for a downlink. If

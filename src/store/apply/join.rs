@@ -35,7 +35,7 @@ impl State {
         let now = self.time();
         let is_new = self.core.feature_level >= 3;
         let (flushes, mut queue_changed) = (is_new && profile.flush_queue_on_activate, false);
-        let moment = self.moment();
+        let (moment, queue) = (self.moment(), self.queue_of(join.dev_eui));
         let reply = self.change_device(join.dev_eui, |device| {
             let unused = device.pending_session.as_ref().zip(moment);
             let unused = unused.map(|(session, moment)| EndedSession::of(session, moment));
@@ -61,6 +61,7 @@ impl State {
             applied.changes.push(Change::Device(join.dev_eui));
             if queue_changed {
                 applied.changes.push(Change::DeviceQueue(join.dev_eui));
+                self.log_dropped_items(join.dev_eui, &queue, applied);
             }
             let (join_eui, dev_nonce) = (join.join_eui, join.dev_nonce);
             let source = EventSource::Join { join_eui, dev_nonce };

@@ -17,6 +17,7 @@ mod clients;
 mod device;
 mod dissolve;
 mod downlink;
+mod dropped_items;
 mod found;
 mod import;
 mod join;
@@ -64,6 +65,35 @@ pub struct Applied {
     /// contains every will message that was published, whether or not the will is retained. Every
     /// node delivers the messages in this list to its own MQTT clients.
     pub retained: Vec<(RequestId, Arc<MqttMessage>)>,
+    /// The MQTT data that this log entry dropped.
+    pub dropped: Vec<Dropped>,
+}
+
+/// MQTT data that the replicated state has dropped without being asked to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Dropped {
+    /// One message or event was pushed out of a session's queue.
+    QueueFull {
+        /// Name of the session.
+        client_id: String,
+    },
+    /// A session expired with messages in its queue.
+    SessionExpired {
+        /// Name of the session.
+        client_id: String,
+        /// Length of its queue.
+        messages: u64,
+    },
+    /// There was no room to retain a message.
+    NotRetained {
+        /// Topic of the message.
+        topic: String,
+    },
+    /// There was no room to store a will.
+    Will {
+        /// Name of the will's session.
+        client_id: String,
+    },
 }
 
 /// A state change that the node might need to react to.

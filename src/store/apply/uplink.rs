@@ -87,6 +87,7 @@ impl State {
             is_generous: self.core.feature_level >= RETURN_LEVEL,
             follows_restarts: self.core.feature_level >= ABP_RESTART_LEVEL,
         };
+        let queue = self.queue_of(uplink.dev_eui);
         let decided = self.change_device(uplink.dev_eui, |device| {
             let (reply, accepted) = decide(device, &profile, uplink, &time);
             let reply = Reply::Uplink(reply);
@@ -98,7 +99,12 @@ impl State {
         });
         let Some((reply, accepted)) = decided else { return gone };
         match accepted {
-            Some(accepted) => self.write_uplink(uplink, &accepted, applied),
+            Some(accepted) => {
+                if accepted.queue_changed {
+                    self.log_dropped_items(uplink.dev_eui, &queue, applied);
+                }
+                self.write_uplink(uplink, &accepted, applied);
+            }
             None if reply == Reply::Uplink(UplinkReply::Conflict) => {
                 self.write_conflict(uplink, applied);
             }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use clock::Duration;
 use mac::RequestId;
 
-use super::{Applied, Change, Decision};
+use super::{Applied, Change, Decision, Dropped};
 use crate::limits::BROKER_LEVEL;
 use crate::{
     MqttAction, MqttLimit, MqttMessage, MqttWill, Refusal, Reply, Stamp, State, client_id_in,
@@ -63,6 +63,8 @@ impl State {
             self.index.will_bytes = bytes;
             self.wills.insert(client_id.clone(), Arc::new(will.clone()));
             applied.changes.push(Change::Will(client_id.clone()));
+        } else {
+            applied.dropped.push(Dropped::Will { client_id: client_id.clone() });
         }
         Ok(Reply::Done)
     }
@@ -91,6 +93,9 @@ impl State {
         // Subscribers receive the will even if the limits on retained messages prevent it from
         // being retained.
         let retain = will.message.retain && self.check_retained(&will.message).is_ok();
+        if will.message.retain && !retain {
+            applied.dropped.push(Dropped::NotRetained { topic: will.message.topic.clone() });
+        }
         let expires_at = will.expiry_s.map(after);
         let message = MqttMessage { expires_at, retain, ..will.message.clone() };
         if self.publish_message(request, &message, applied).is_ok() && !retain {

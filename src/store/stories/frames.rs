@@ -7,7 +7,7 @@ use mac::{HandedOut, JoinReply, PlanReply, RecordTxAck, UplinkReply};
 use super::*;
 use crate::{Change, Event, LogCode, LogLevel};
 
-fn kinds(applied: &Applied) -> Vec<&'static str> {
+pub(super) fn kinds(applied: &Applied) -> Vec<&'static str> {
     applied.rows.iter().map(|row| row.event.kind()).collect()
 }
 
@@ -16,7 +16,7 @@ fn verdict(reply: &Reply) -> &UplinkReply {
     verdict
 }
 
-fn keys() -> Command {
+pub(super) fn keys() -> Command {
     let (nwk_key, app_key) = (sealed(9), None);
     Command::SetDeviceKeys { dev_eui: DEVICE, must_exist: Some(false), nwk_key, app_key }
 }
@@ -26,12 +26,12 @@ fn joined(reply: Reply) -> JoinReply {
     verdict
 }
 
-fn ask_join(log: &mut Log, dev_nonce: u16, join_nonce: u32) -> (JoinReply, Applied) {
+pub(super) fn ask_join(log: &mut Log, dev_nonce: u16, join_nonce: u32) -> (JoinReply, Applied) {
     let (reply, applied) = log.ask(Command::AcceptJoin(Box::new(join(dev_nonce, join_nonce))));
     (joined(reply), applied)
 }
 
-fn plan(log: &mut Log) -> (Option<HandedOut>, bool, Applied) {
+pub(super) fn plan(log: &mut Log) -> (Option<HandedOut>, bool, Applied) {
     let uplink_f_cnt = log.session().uplink.last.unwrap_or(0);
     match log.ask(Command::PlanDownlink(PlanDownlink { uplink_f_cnt, ..ask(1) })) {
         (Reply::Plan(PlanReply::Planned { item, f_pending, .. }), applied) => {
@@ -41,7 +41,7 @@ fn plan(log: &mut Log) -> (Option<HandedOut>, bool, Applied) {
     }
 }
 
-fn tx_ack(f_cnt_down: u32, item: u8, status: Option<TxStatus>) -> Command {
+pub(super) fn tx_ack(f_cnt_down: u32, item: u8, status: Option<TxStatus>) -> Command {
     Command::RecordTxAck(RecordTxAck {
         dev_eui: DEVICE,
         session_epoch: SessionEpoch(1),
@@ -55,6 +55,7 @@ fn tx_ack(f_cnt_down: u32, item: u8, status: Option<TxStatus>) -> Command {
         eirp_dbm: 14,
         modulation: lora(),
         delay_s: 1,
+        requeue_for: None,
     })
 }
 
@@ -426,11 +427,11 @@ fn an_activation_may_empty_the_queue_and_ends_what_was_in_flight() {
     plan(&mut log);
     let mut emptying = profile(PROFILE, Some(TENANT), "profile");
     let applied = log.done(activate(ADDRESS, 0));
-    assert_eq!(kinds(&applied), ["ack"]);
+    assert_eq!(kinds(&applied), ["log", "ack"]);
     assert_eq!(log.device().queue.iter().map(|item| item.id).collect::<Vec<_>>(), [id(2)]);
     emptying.flush_queue_on_activate = true;
     log.done(Command::PutDeviceProfile(change(emptying)));
-    assert_eq!(kinds(&log.done(activate(ADDRESS, 0))), [""; 0]);
+    assert_eq!(kinds(&log.done(activate(ADDRESS, 0))), ["log"]);
     assert_eq!(log.device().queue, []);
 }
 

@@ -10,6 +10,7 @@ mod frames;
 mod grants;
 mod groups;
 mod import;
+mod item_outcomes;
 mod late;
 mod model;
 mod mqtt_limits;

@@ -3,9 +3,9 @@
 
 use lorawan::{DevEui, JoinNonce};
 use mac::{DeviceSession, DownlinkCounter, Sealed, SessionEpoch};
-use store::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX};
+use store::limits::{DEVICE_QUEUE_MAX, DOWNLINK_BYTES_MAX, ITEM_OUTCOME_LEVEL};
 use store::model::{Device, DeviceKeys, ItemState, QueueItem};
-use store::{Command, Event, Id, Refusal};
+use store::{Command, Event, Id, LogCode, Refusal};
 
 use super::grants::skip;
 use super::{
@@ -100,7 +100,9 @@ impl Model {
         device.last_epoch = SessionEpoch(device.last_epoch.0 + 1);
         session.epoch = device.last_epoch;
         device.session = Some(session);
+        let queue = device.queue.clone();
         let lost = end_flights(device, flush);
+        self.tell_dropped(dev_eui, &queue);
         self.tell_lost(dev_eui, lost);
         DONE
     }
@@ -111,9 +113,28 @@ impl Model {
         self.note_reached(dev_eui);
         let device = self.device(dev_eui)?;
         (device.session, device.pending_session) = (None, None);
+        let queue = device.queue.clone();
         let lost = end_flights(device, false);
+        self.tell_dropped(dev_eui, &queue);
         self.tell_lost(dev_eui, lost);
         DONE
+    }
+
+    pub(super) fn queue_of(&self, dev_eui: DevEui) -> Vec<QueueItem> {
+        self.devices.get(&dev_eui).map_or_else(Vec::new, |device| device.queue.clone())
+    }
+
+    /// Writes a `log` event for each item of `before` that is gone and gets no `ack` event.
+    pub(super) fn tell_dropped(&mut self, dev_eui: DevEui, before: &[QueueItem]) {
+        let left: Vec<Id> = self.queue_of(dev_eui).iter().map(|item| item.id).collect();
+        let is_told = self.level >= ITEM_OUTCOME_LEVEL;
+        for item in before.iter().filter(|item| is_told && !left.contains(&item.id)) {
+            if item.state == ItemState::Queued {
+                self.tell_log(dev_eui, LogCode::Expired);
+            } else if !item.confirmed {
+                self.tell_log(dev_eui, LogCode::DownlinkGateway);
+            }
+        }
     }
 
     fn tell_lost(&mut self, dev_eui: DevEui, lost: Vec<(Id, u32)>) {

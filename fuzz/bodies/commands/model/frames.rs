@@ -12,7 +12,7 @@ use mac::{
     AcceptJoin, AcceptUplink, DeviceSession, HandedOut, JoinReply, PlanDownlink, PlanReply,
     RecordTxAck, RequestId, SessionEpoch, UplinkCounter, UplinkReply,
 };
-use store::limits::RETURN_LEVEL;
+use store::limits::{ITEM_OUTCOME_LEVEL, RETURN_LEVEL};
 use store::model::{Device, DeviceStatus, ItemState, QueueItem, Tags, UsedNonces};
 use store::{DeviceInfo, Event, EventRow, Id, LogCode, LogLevel, Reply, TxAckEvent, UpEvent};
 
@@ -100,7 +100,7 @@ impl Model {
         let (now, dev_eui) = (self.now, uplink.dev_eui);
         let ticks = (self.level >= 3).then_some(self.ticks);
         let flush = self.flushes_on_activation(dev_eui) && self.level < 3;
-        let timeout = self.confirmed_timeout(dev_eui);
+        let (timeout, queue) = (self.confirmed_timeout(dev_eui), self.queue_of(dev_eui));
         let old = self.devices[&dev_eui].session.as_ref();
         if activates && old.is_some_and(|old| old.abp) {
             self.note_reached(dev_eui);
@@ -138,6 +138,7 @@ impl Model {
         device.last_seen_at = device.last_seen_at.max(Some(uplink.received_at.min(now)));
         device.last_home = Some(uplink.home);
         let time = uplink.received_at;
+        self.tell_dropped(dev_eui, &queue);
         self.tell_scarcity(dev_eui, was_scarce);
         if let Some((battery, margin_db)) = status {
             self.tell(dev_eui, time, Event::Status { margin_db, battery });
@@ -184,7 +185,9 @@ impl Model {
         if let Some(first) = self.frame_answer(join.dev_eui, request) {
             return first;
         }
+        let queue = self.queue_of(join.dev_eui);
         let reply = self.judge_join(join);
+        self.tell_dropped(join.dev_eui, &queue);
         if matches!(reply, JoinReply::Accepted { .. }) {
             self.remember(join.dev_eui, request, given);
             self.tell(join.dev_eui, join.received_at, Event::Join { dev_addr: join.dev_addr });
@@ -302,6 +305,14 @@ impl Model {
         let Some(device) = self.devices.get_mut(&record.dev_eui) else { return Reply::Done };
         let session = device.session.as_mut().filter(|one| one.epoch == record.session_epoch);
         let Some(session) = session else { return Reply::Done };
+        let reports_all = self.level >= ITEM_OUTCOME_LEVEL;
+        if reports_all
+            && record.requeue_for.is_some_and(|f_cnt| session.item_for == Some(f_cnt))
+            && let Some(item) = device.queue.iter_mut().find(|one| Some(one.id.0) == record.item_id)
+        {
+            item.state = ItemState::Queued;
+            return Reply::Done;
+        }
         let counter = counter_of(session, record);
         let sent = record.status == Some(TxStatus::Ok);
         if sent {
@@ -322,7 +333,8 @@ impl Model {
             in_hand && Some(item.id.0) == record.item_id && (refused || !item.confirmed)
         });
         let ended = at.map(|at| device.queue.remove(at));
-        if let Some(item_id) = record.item_id.filter(|_| is_first) {
+        let is_told = is_first || reports_all && sent && ended.is_some();
+        if let Some(item_id) = record.item_id.filter(|_| is_told) {
             self.tell(record.dev_eui, now, Event::TxAck(tx_ack_event(record, item_id)));
         }
         if let Some(item) = ended.filter(|_| !sent) {
@@ -336,7 +348,7 @@ impl Model {
         Reply::Done
     }
 
-    fn tell_log(&mut self, dev_eui: DevEui, code: LogCode) {
+    pub(super) fn tell_log(&mut self, dev_eui: DevEui, code: LogCode) {
         let (description, context) = (String::new(), Tags::new());
         let event = Event::Log { level: LogLevel::Error, code, description, context };
         self.tell(dev_eui, self.now, event);

@@ -233,6 +233,7 @@ impl Script<'_> {
     /// * `flags`: bits 0-1 select the gateway's TX status, bits 2-3 the downlink frame counter, and
     ///   bits 4-5 the device session. If bit 6 of `flags` is set, the downlink used AFCntDown
     ///   instead of NFCntDown. Bit 7 of `flags` decides which of two test gateways sent the report.
+    ///   With the status TOO_LATE, bit 7 also says that the downlink reached no gateway.
     pub(super) fn tx_ack(&mut self, model: &Model) -> Command {
         let (dev_eui, number, flags) = (device(self.pick(4)), self.byte(), self.byte());
         let known = Known::of(model, dev_eui);
@@ -245,6 +246,7 @@ impl Script<'_> {
             8.. => meant.map(|item| item.id.0),
         };
         let a_counter = bit(flags, 6);
+        let chosen_for = known.session().and_then(|session| session.item_for);
         let counter = known.session().map(|session| match a_counter {
             true => session.a_f_cnt_down,
             false => session.n_f_cnt_down,
@@ -274,6 +276,7 @@ impl Script<'_> {
             eirp_dbm: 14,
             modulation: lora(),
             delay_s: 1,
+            requeue_for: chosen_for.filter(|_| bit(flags, 7) && two(flags, 0) == 2),
         })
     }
 

@@ -278,3 +278,43 @@ fn what_a_gateway_has_refused_keeps_its_radio_free() {
     let seen: Vec<_> = world.seen.sent.iter().map(|(at, d)| (*at, d.frequency_hz)).collect();
     assert_eq!(seen, [(1_300, 868_100_000), (1_310, 869_525_000), (1_800, 868_100_000)]);
 }
+
+#[test]
+fn an_item_that_the_log_chooses_after_the_windows_is_given_back() {
+    let mut world = World::new("EU868");
+    world.enqueue(1, false, &[1]);
+    world.hear_868(1_000, &plain_up(10));
+    world.run_to(1_250);
+    world.log_is_away = true;
+    world.run_to(9_000);
+    world.log_returns();
+    assert!(world.seen.sent.is_empty());
+    let [record] = &world.seen.records[..] else { panic!("one report") };
+    assert_eq!((record.item_id, record.requeue_for), (Some([1; 16]), Some(10)));
+}
+
+#[test]
+fn an_item_whose_gateway_is_gone_is_given_back_and_not_sent_from_the_cache() {
+    let mut world = World::new("EU868");
+    world.enqueue(1, false, &[1]);
+    world.hear_868(1_000, &confirmed_up(10));
+    world.run_to(1_250);
+    world.log_is_away = true;
+    world.run_to(1_500);
+    world.state.gateways.insert(GATEWAY, false);
+    world.log_returns();
+    assert_eq!(world.seen.records[0].requeue_for, Some(10));
+    world.state.gateways.insert(GATEWAY, true);
+    world.hear_868(6_000, &confirmed_up(10));
+    world.run_to(9_000);
+    assert_eq!(world.seen.sent[0].1.phy_payload.len(), 12, "an acknowledgement alone");
+}
+
+#[test]
+fn a_node_that_must_restart_at_once_buffers_what_it_is_collecting() {
+    let mut world = World::new("EU868");
+    world.hear_868(1_000, &plain_up(10));
+    world.mac.buffer_uncommitted(world.now());
+    world.drain();
+    assert_eq!(world.seen.kept.iter().map(|name| name.f_cnt).collect::<Vec<_>>(), [10]);
+}

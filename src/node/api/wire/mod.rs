@@ -48,7 +48,7 @@ pub use import::{
     ImportAction, ImportReport, ImportedItem, ImportedSession,
 };
 pub use member::{MemberEvent, MemberEventPage, MemberNews};
-pub use node::{Health, Listen, Metric, MetricKind, NodeInfo, NodeState, Sample};
+pub use node::{DropInfo, Health, Listen, Metric, MetricKind, NodeInfo, NodeState, Sample};
 pub use profile::{DeviceProfile, DeviceProfileDetails, DeviceProfileListItem, Measurement};
 pub use tenant::{
     Tenant, TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use clock::WallTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use super::schema::Time;
 
 /// The state of a node.
 #[derive(
@@ -100,6 +103,27 @@ pub struct NodeInfo {
     /// stored event, and the second number will be assigned to the next event.
     #[schemars(with = "[u64; 2]")]
     pub events: (u64, u64),
+    /// The data that was dropped since the node started, by reason.
+    pub dropped: Vec<DropInfo>,
+}
+
+/// The data that was dropped for one reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DropInfo {
+    /// The label `reason` of the metric `tern_dropped_total`.
+    pub reason: String,
+    /// What was dropped.
+    pub description: String,
+    /// How many were dropped.
+    pub count: u64,
+    /// When the last one was dropped.
+    #[schemars(with = "Option<Time>")]
+    pub last_at: Option<WallTime>,
+    /// The device, MQTT session or topic of the last one; empty if it is not known.
+    pub subject: String,
+    /// What the operator can do.
+    pub advice: String,
 }
 
 /// The type of a Prometheus metric.

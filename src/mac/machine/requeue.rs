@@ -1,0 +1,87 @@
+//! Returns a queue item to its queue if the cluster chose it for a downlink that reached no gateway.
+//!
+//! Only the node that asked for the item knows that it never left. That node reports it with a
+//! [`RecordTxAck`] whose `requeue_for` is set.
+
+use std::collections::BTreeMap;
+
+use clock::{Duration, Instant, Now};
+use lorawan::TxStatus;
+
+use super::Mac;
+use super::effect::{Effect, What};
+use super::flow::{Body, Flow};
+use crate::{PlanReply, RecordTxAck, RequestId};
+
+/// Maximum number of overdue `PlanDownlink` proposals whose reply the node still awaits.
+const OVERDUE_MAX: usize = 4_096;
+/// Overdue proposals older than this make room first. Most of them were never committed.
+const OVERDUE_OLD: Duration = Duration::from_secs(60);
+
+/// The `PlanDownlink` proposals that got no reply before the last receive window, each with the
+/// report to send if the reply still brings an item.
+#[derive(Debug, Default)]
+pub(super) struct OverduePlans(BTreeMap<RequestId, (Instant, RecordTxAck)>);
+
+impl OverduePlans {
+    pub(super) fn insert(&mut self, now: Instant, request: RequestId, flow: &Flow) {
+        let Some(report) = unsent_report(flow) else { return };
+        if self.0.len() >= OVERDUE_MAX {
+            self.0.retain(|_, (since, _)| now.since(*since) < OVERDUE_OLD);
+            // Free a quarter at once, so that the scan above stays rare.
+            while self.0.len() > OVERDUE_MAX / 4 * 3 {
+                self.0.pop_first();
+            }
+        }
+        self.0.insert(request, (now, report));
+    }
+}
+
+/// Builds the report that the answer to an uplink reached no gateway. Its item is still missing.
+pub(super) fn unsent_report(flow: &Flow) -> Option<RecordTxAck> {
+    let Body::Data(body) = &flow.body else { return None };
+    Some(RecordTxAck {
+        dev_eui: body.accept.dev_eui,
+        session_epoch: body.accept.session_epoch,
+        f_cnt_down: 0,
+        a_counter: false,
+        item_id: None,
+        status: Some(TxStatus::TooLate),
+        gateway: flow.heard.first()?.reception.gateway,
+        downlink_id: 0,
+        frequency_hz: body.accept.frequency_hz,
+        eirp_dbm: 0,
+        modulation: body.accept.modulation,
+        delay_s: 0,
+        requeue_for: Some(body.accept.f_cnt),
+    })
+}
+
+/// Completes a report with the item that `reply` brings. Returns `None` if it brings none.
+pub(super) fn with_item(report: RecordTxAck, reply: &PlanReply) -> Option<RecordTxAck> {
+    let PlanReply::Planned { item: Some(item), grant, .. } = reply else { return None };
+    let f_cnt_down = grant.map_or(0, |grant| grant.lo);
+    Some(RecordTxAck { item_id: Some(item.item_id), f_cnt_down, ..report })
+}
+
+impl Mac {
+    /// Gives back the item of a reply that came after the receive windows.
+    pub(super) fn requeue_overdue(&mut self, now: Now, request: RequestId, reply: &PlanReply) {
+        let overdue = self.overdue_plans.0.remove(&request);
+        if let Some(report) = overdue.and_then(|(_, report)| with_item(report, reply)) {
+            self.report(now, report);
+        }
+    }
+
+    /// Proposes the outcome of a downlink, and repeats the proposal until it is committed.
+    pub(super) fn report(&mut self, now: Now, record: RecordTxAck) {
+        if let (Some(_), Some(item_id)) = (record.requeue_for, record.item_id) {
+            // A retransmitted uplink must not get the cached frame, or the item would leave twice.
+            self.answers.forget_item(record.dev_eui, item_id);
+            self.verdict(now, record.dev_eui, None, What::ItemUnsent);
+        }
+        let request = self.draw_request();
+        self.records.insert(now.instant, request, record.clone());
+        self.effects.push_back(Effect::Record { request, record });
+    }
+}
