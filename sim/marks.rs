@@ -132,6 +132,8 @@ marks! {
     Repeated "repeated" => "tern_uplinks_total" "repeated": "a device repeated an uplink";
     TooLate "answer-too-late" => "tern_downlinks_total" "too_late":
         "an answer was too late for its window and was not sent";
+    ItemUnsent "item-unsent" => "tern_downlinks_total" "item_unsent":
+        "a queue item was chosen for a downlink that reached no gateway";
     NoPath "no-path" => "tern_downlinks_total" "no_gateway_path":
         "an answer found no gateway to go through";
     TxRefused "tx-refused" => "tern_downlinks_total" "gateway_refused":

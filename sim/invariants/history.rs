@@ -33,10 +33,12 @@ pub(super) const SETTING: Setting = Setting {
     nonces_rise: false,
     resets: false,
     rough: false,
+    slow_network: false,
     doubtful: false,
     calm: Duration::from_secs(5),
     autoclean: Duration::from_secs(300),
     min_members: 2,
+    small_buffer: false,
 };
 
 pub(super) const ADDRESS: DevAddr = DevAddr::from_u32(0x0100_0001);
@@ -299,6 +301,7 @@ pub(super) fn tx_ack(f_cnt_down: u32, status: Option<TxStatus>) -> Command {
         eirp_dbm: 16,
         modulation: SF7,
         delay_s: 1,
+        requeue_for: None,
     })
 }
 

@@ -144,6 +144,7 @@ mod tests {
 
     fn permits() -> Permits {
         Permits {
+            vanished_items: Vec::new(),
             numbers: BTreeSet::from([(device(1), ADDRESS, 4)]),
             joins: BTreeSet::from([(JoinEui::default(), device(1), DevNonce(7), JoinNonce(1))]),
             uplinks: BTreeMap::from([("a".to_owned(), reading(1, "21.5"))]),

@@ -22,7 +22,14 @@
 //! a graceful shutdown. After a fault of another kind, such as a crash, a node is allowed to lose
 //! uplinks even when it shuts down gracefully.
 //!
+//! Under any fault, an uplink that a node has acknowledged to a gateway and can verify must become
+//! an event. It may be lost only if that node is killed before it can have written the uplink to
+//! disk, or if that disk is lost. The write is due within 1.5 s, or later while disks are slow or
+//! full. This rule rests while frames are corrupted or forged, and if the uplink buffer is small.
+//!
 //! Source: LoRaWAN 1.0.3 §4.3.1.2.
+
+mod received;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,6 +38,7 @@ use lorawan::DevEui;
 use scenario::FaultKind;
 use store::{Command, Proposal};
 
+use self::received::ReceivedUplinks;
 use super::kept::KeptUplinks;
 use super::{Invariant, Violation, violation};
 use crate::oracle::{Fact, FrameStep, Reading, Seen};
@@ -53,6 +61,7 @@ pub struct NoLossAfterAck {
     /// acknowledgement or delivery.
     promised: BTreeMap<Reading, Promise>,
     kept: KeptUplinks,
+    received: ReceivedUplinks,
     /// The time of the most recent data loss on each node's disk. This map records every data loss,
     /// even if only one disk is affected. In contrast, the `disks` map ignores data loss until a
     /// majority of the nodes are affected.
@@ -108,6 +117,15 @@ impl NoLossAfterAck {
         }
     }
 
+    /// Adds the uplinks that nodes have received. A node that stays faulty might never pass them on.
+    fn promise_received(&mut self) {
+        let recovers = |node: &String| self.core.as_ref().is_none_or(|core| core.contains(node));
+        for (_, one) in self.received.promised().filter(|(node, _)| recovers(node)) {
+            let promise = Promise { at: one.at, how: "acknowledged to a gateway", disks: None };
+            self.promised.entry(one.reading.clone()).or_insert(promise);
+        }
+    }
+
     fn proposed(&mut self, proposals: &[Proposal], at: Duration) {
         for proposal in proposals {
             if let Command::DeleteDevice(device) = proposal.command {
@@ -152,6 +170,7 @@ impl Invariant for NoLossAfterAck {
 
     fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
         self.kept.observe(&seen.fact);
+        self.received.observe(seen);
         #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         match &seen.fact {
             Fact::DownlinkHanded { acknowledges: Some(reading), .. } => {
@@ -183,6 +202,7 @@ impl Invariant for NoLossAfterAck {
             }
             Fact::Logged { proposals, .. } => self.proposed(proposals, seen.at),
             Fact::Ended { log } => {
+                self.promise_received();
                 let kept: BTreeSet<&Reading> = log.iter().map(|event| &event.reading).collect();
                 let lost = self.promised.iter().filter(|(reading, promise)| {
                     !kept.contains(reading) && !self.is_exempt(reading, promise)
@@ -205,6 +225,7 @@ mod tests {
         self, device, disk_lost, event, judge, kept, logged, reading, taken,
     };
     use super::*;
+    use crate::oracle::RaftStep;
 
     fn acknowledged(f_cnt: u32) -> Fact {
         history::acknowledgement(0, reading(f_cnt, "21.5"))
@@ -292,6 +313,31 @@ mod tests {
         assert_eq!(lost(Some(fault), Fact::Stopped { node: node() }), 0);
         let other = Fact::Started { node: "n2".to_owned() };
         assert_eq!(lost(Some(other), Fact::Stopped { node: node() }), 1);
+    }
+
+    #[test]
+    fn a_received_uplink_may_be_lost_only_by_a_kill_right_after_it() {
+        let node = || "n1".to_owned();
+        let lost = |applied: u64, between: Vec<Fact>| {
+            let mut join = history::accept_join(1, 1);
+            if let Command::AcceptJoin(join) = &mut join {
+                join.dev_addr = history::ADDRESS;
+            }
+            let step = RaftStep::Applied { index: applied, term: 1, hash: 0 };
+            let begin = [
+                logged(5, [join]),
+                Fact::Raft { node: node(), step },
+                history::uplink_sent(1, "21.5"),
+                Fact::Taken { node: node(), reading: reading(1, "21.5") },
+            ];
+            let end = [Fact::Down { node: node() }, nothing()];
+            found(begin.into_iter().chain(between).chain(end)).len()
+        };
+        assert_eq!(lost(5, vec![]), 0, "killed after 1 s");
+        assert_eq!(lost(5, vec![history::nothing()]), 1, "killed after 2 s");
+        assert_eq!(lost(4, vec![history::nothing()]), 0, "it does not know the session");
+        let wiped = Fact::Raft { node: node(), step: RaftStep::Wiped };
+        assert_eq!(lost(5, vec![wiped]), 0);
     }
 
     #[test]

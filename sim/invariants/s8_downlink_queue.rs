@@ -17,6 +17,8 @@
 //!   later.
 //! * Nodes never send a cancelled downlink. Nodes never send a downlink that the server has refused
 //!   to enqueue.
+//! * A downlink that leaves the queue ends in a `txack`, `ack` or `log` event, unless a user has
+//!   removed it.
 //!
 //! If two nodes send to one device at almost the same time, a slow disk can make the downlinks
 //! leave in the wrong order. The device then receives the higher frame counter first, and so
@@ -162,7 +164,7 @@ impl Invariant for DownlinkQueue {
     }
 
     fn observe(&mut self, seen: &Seen) -> Vec<Violation> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "seven facts concern it")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
         let wrong = match &seen.fact {
             Fact::QueueAsked { device, payload, .. } => self.asked(*device, payload, seen.at),
             Fact::Queued { device, payload, answer, .. } => {
@@ -175,6 +177,10 @@ impl Invariant for DownlinkQueue {
                 device, dev_addr, f_cnt, payload: Some((_, payload)), ..
             } => self.sent(*device, payload, (*dev_addr, *f_cnt)),
             Fact::Arrived { device, payload } => self.arrived(*device, payload),
+            Fact::Audited(permits) => permits.vanished_items.first().map(|(device, id)| {
+                let count = permits.vanished_items.len();
+                format!("{count} items left their queue without an event, such as {id} of {device}")
+            }),
             Fact::DiskLost { wiped: true, .. } => {
                 self.unsent();
                 None
@@ -206,6 +212,7 @@ impl Invariant for DownlinkQueue {
 mod tests {
     use super::super::history::{device, disk_lost, downlink, judge, uplink_sent};
     use super::*;
+    use crate::oracle::Permits;
 
     const A: &[u8] = b"item a";
     const B: &[u8] = b"item b";
@@ -314,6 +321,16 @@ mod tests {
                 [asked(A), queued(A, Done), asked(B), queued(B, answer), sent(1, B), sent(2, A)];
             assert_eq!(found(overtakes).len(), 1, "{answer:?}");
         }
+    }
+
+    #[test]
+    fn an_item_without_an_event_is_caught() {
+        let vanished_items = vec![(device(1), "an id".to_owned())];
+        assert_eq!(
+            found([Fact::Audited(Permits { vanished_items, ..Permits::default() })]).len(),
+            1
+        );
+        assert!(found([Fact::Audited(Permits::default())]).is_empty());
     }
 
     #[test]

@@ -26,7 +26,7 @@
 //!   unanswered, and is only counted in the statistics. A gateway reports TX_POWER if it cannot
 //!   transmit at the requested power. After a TX_POWER error, the checker assumes that the gateway
 //!   cannot reach the power required for RX2. The checker then treats RX2 as unavailable on that
-//!   gateway.
+//!   gateway. With more than 20 ms of latency a response may miss RX1, so only RX2 counts.
 //! * Some scenarios drop datagrams throughout the run, so a response might be lost at any time. On
 //!   a lossy network, the checker expects a response only to frames that have reached the Raft log.
 //!   On a lossy network, the checker expects a response through a gateway only if a node has
@@ -124,6 +124,7 @@ struct Frame {
 #[derive(Debug, Default)]
 pub struct Windows {
     rough: bool,
+    slow_network: bool,
     calm: Duration,
     /// Maps the name of each active fault to the number of its active instances.
     faults: BTreeMap<String, u32>,
@@ -337,7 +338,7 @@ impl Windows {
             let quieter = (*gateway, Some(TxStatus::TxPower));
             let too_loud = frame.answers.iter().any(|(order, said)| (order.1, *said) == quieter);
             let rx2_is_taken = too_loud || taken(*gateway, *tmst, later, rx2);
-            taken(*gateway, *tmst, delay1, rx1) && rx2_is_taken
+            (self.slow_network || taken(*gateway, *tmst, delay1, rx1)) && rx2_is_taken
         };
         // A node cannot distinguish two gateways that share an EUI, so it treats them as one
         // gateway with a single microsecond counter.
@@ -451,7 +452,7 @@ impl Invariant for Windows {
         #[expect(clippy::wildcard_enum_match_arm, reason = "what answers, and what disturbs")]
         match &seen.fact {
             Fact::Begins(setting) => {
-                self.rough = setting.rough;
+                (self.rough, self.slow_network) = (setting.rough, setting.slow_network);
                 self.region = Some(setting.region);
                 self.calm = setting.calm;
                 self.nonces_rise = setting.nonces_rise;

@@ -23,6 +23,8 @@ pub struct Setting {
     /// can miss its window if datagrams are lost, delayed or corrupted, if a gateway rejects it, or
     /// if gateways share an EUI.
     pub rough: bool,
+    /// True if the network is so slow that a response might be ready only after RX1.
+    pub slow_network: bool,
     /// True if nodes might receive corrupted or wrongly attributed datagrams at any time during the
     /// run. Random bit flips can corrupt a datagram, and two gateways that share an EUI can be
     /// mistaken for each other.
@@ -36,6 +38,8 @@ pub struct Setting {
     /// The leader gives up on an unreachable member only if at least this many members would
     /// remain.
     pub min_members: usize,
+    /// True if the buffer for uncommitted uplinks is so small that it might overflow.
+    pub small_buffer: bool,
 }
 
 /// A summary of the Raft log at the end of a simulation. The summary lists the downlink frame
@@ -49,4 +53,6 @@ pub struct Permits {
     /// The uplinks that the replicated log records as accepted. The map is keyed by the
     /// `deduplicationId` of each uplink's event.
     pub uplinks: BTreeMap<String, Reading>,
+    /// The device and the ID of each queue item that has left its queue without an event.
+    pub vanished_items: Vec<(DevEui, String)>,
 }

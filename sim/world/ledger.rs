@@ -16,6 +16,7 @@ use lorawan::{DevAddr, DevEui};
 use mac::{Grant, JoinReply, PlanReply, SessionEpoch, UplinkReply};
 use store::{Command, Event, EventRow, Id, Proposal, Reply, State};
 
+use super::item_outcomes::ItemOutcomes;
 use super::record::Record;
 use super::scribe;
 use crate::clocks::virtual_now;
@@ -184,6 +185,7 @@ impl Ledger {
             return Err(format!("more than {} MiB in the log", BYTES_MAX >> 20));
         }
         let mut replay = self.beginning.as_deref().map_or_else(Replay::default, Replay::after);
+        let mut items = ItemOutcomes::default();
         for (index, command) in self.commands.range(..=through) {
             let Some(command) = command else { continue };
             let wrong = |why: String| format!("entry {index}: {why}");
@@ -192,12 +194,15 @@ impl Ledger {
             let applied = applied.map_err(|error| wrong(error.to_string()))?;
             for (proposal, (_, reply)) in entry.proposals.iter().zip(&applied.replies) {
                 replay.note(&proposal.command, reply);
+                items.note_command(&proposal.command, reply, &replay.state);
             }
             for row in applied.rows {
                 replay.permits.uplinks.extend(reading_of(&row));
+                items.note_row(&row);
                 replay.rows.push(row);
             }
         }
+        replay.permits.vanished_items.extend(items.vanished(&replay.state));
         Ok(replay)
     }
 }

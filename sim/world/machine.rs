@@ -5,6 +5,7 @@
 //! restarts it, as on a real server. A node must not stop with an error unless an injected fault
 //! explains the error (invariant S22).
 
+mod copies;
 mod standing;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -79,6 +80,10 @@ struct Boot {
     misdirected: bool,
     /// True if the node has failed while its disk contained damaged data.
     damaged: bool,
+    /// True from a copy of the disk until the node has started on it.
+    on_copy: bool,
+    /// True from a wipe of the disk until the node is a full member again.
+    wiped: bool,
     /// The node's cluster membership status.
     standing: Standing,
     /// True if the node is no longer a cluster member, and the simulator has not wiped its disk
@@ -308,6 +313,7 @@ impl Machine {
             Ok(Err(ended)) => (format!("does not start: {ended:?}"), false),
             Ok(Ok(handle)) => {
                 held(&inner.boot).handle = Some(handle.clone());
+                held(&inner.boot).on_copy = false;
                 let ended = handle.ended().await;
                 if ended == Ended::Removed && self.is_going() {
                     return self.end_as_removed(handle).await;
@@ -491,6 +497,7 @@ impl Machine {
         let (node, step) = (self.0.name.clone(), RaftStep::Wiped);
         self.0.record.tell(Fact::Raft { node, step });
         self.disk_lost("the disk is empty", true);
+        held(&self.0.boot).wiped = true;
         self.lose_place();
     }
 
@@ -525,37 +532,6 @@ impl Machine {
     fn tell_frames_lost(&self) {
         let (node, step) = (self.0.name.clone(), FrameStep::Lost);
         self.0.record.tell(Fact::Frame { node, step });
-    }
-
-    /// Simulates replacing the machine: cuts the power, and copies the old disk's content to a new
-    /// disk.
-    pub(super) fn replace(&self) {
-        self.power_cut();
-        self.0.record.note(&self.0.name, "another machine, with a copy of the disk");
-        let image = self.0.disk.image();
-        self.0.disk.wipe();
-        self.0.disk.restore_copies(&image);
-        held(&self.0.boot).rotten_read = None;
-    }
-
-    /// Stops the node, copies its data folder, and starts the node again.
-    pub(super) async fn back_up(&self) {
-        self.stop().await;
-        self.kill();
-        held(&self.0.boot).backup = Some(self.0.disk.image());
-        self.0.record.note(&self.0.name, "its data folder is copied");
-        self.start();
-    }
-
-    /// Stops the node, restores its data folder from the earlier copy, and starts the node again.
-    /// The node loses all data written since the copy was made.
-    pub(super) async fn restore_backup(&self) {
-        let Some(backup) = held(&self.0.boot).backup.take() else { return };
-        self.stop().await;
-        self.kill();
-        self.0.disk.restore_copies(&backup);
-        self.disk_lost("the data folder is the copy", false);
-        self.start();
     }
 
     fn down(&self, how: &str) {

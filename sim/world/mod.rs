@@ -29,6 +29,7 @@ mod ear;
 mod field;
 mod gate;
 mod histories;
+mod item_outcomes;
 mod kit;
 mod ledger;
 mod line;
@@ -231,10 +232,12 @@ fn setting(scenario: &Scenario) -> Setting {
         nonces_rise: scenario.devices.version == scenario::DeviceVersion::V1_0_4,
         resets: scenario.devices.skip_fcnt_check,
         rough,
+        slow_network: network.latency.0.end > LATENCY_MAX,
         doubtful,
         calm: scenario.bounds.calm.0,
         autoclean: scenario.nodes.autoclean.0,
         min_members: scenario.nodes.min_members as usize,
+        small_buffer: scenario.nodes.hold_kib < 1_024,
     }
 }
 

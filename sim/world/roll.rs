@@ -56,11 +56,23 @@ impl World {
             // node is leaving or absent, wipe a disk only if the remaining healthy members still
             // form a majority. While all nodes are full members, the cluster can survive the loss
             // of one disk, so the simulator never skips the disk wipe.
-            FaultKind::WipeDisk if self.machines.iter().any(|one| !one.is_settled()) => {
-                self.note_unless(self.is_majority_without(machine, |_| true), fault)
+            FaultKind::WipeDisk
+                if self.machines.iter().any(|one| !one.is_settled() || one.is_on_copy()) =>
+            {
+                self.note_unless(self.is_majority_without(machine, |one| !one.is_on_copy()), fault)
             }
+            FaultKind::CloneDisk => self.may_copy(machine, fault),
             _ => true,
         }
+    }
+
+    /// Returns whether the cluster survives a start of `machine` on a copied disk. Such a node needs
+    /// a majority of the others, or all of them. Beside a wiped disk it may have neither, and then
+    /// rightly waits for an operator.
+    pub(super) fn may_copy(&self, machine: &Machine, fault: &Fault) -> bool {
+        let is_whole = self.others(machine).all(|one| !one.is_wiped());
+        let has_majority = self.is_majority_without(machine, |one| !one.is_on_copy());
+        self.note_unless(is_whole || has_majority, fault)
     }
 
     fn note_unless(&self, fits: bool, fault: &Fault) -> bool {

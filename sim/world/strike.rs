@@ -190,7 +190,9 @@ impl World {
             FaultKind::Kill | FaultKind::Stop | FaultKind::NewAddress | FaultKind::CloneDisk => {
                 machine.start();
             }
-            FaultKind::RestoreFolder => machine.restore_backup().await,
+            FaultKind::RestoreFolder => {
+                machine.restore_backup(|| self.may_copy(machine, fault)).await;
+            }
             FaultKind::WipeDisk => self.found_anew(machine).await,
             FaultKind::MajorityLost => self.others(machine).for_each(Machine::start),
             FaultKind::Pause => machine.resume(),

@@ -187,9 +187,20 @@ impl Machine {
         }
     }
 
+    /// Returns whether the node has a copied disk, and so cannot vote before it has asked the others.
+    pub(in crate::world) fn is_on_copy(&self) -> bool {
+        held(&self.0.boot).on_copy
+    }
+
+    /// Returns whether the cluster might still count a vote of this node's wiped disk.
+    pub(in crate::world) fn is_wiped(&self) -> bool {
+        held(&self.0.boot).wiped
+    }
+
     /// Records that the node has rejoined the cluster as a full member after an earlier removal.
     pub(in crate::world) fn settle_again(&self) {
         let mut boot = held(&self.0.boot);
+        boot.wiped = false;
         if boot.standing != Standing::Outside {
             return;
         }

@@ -1,0 +1,138 @@
+//! Finds the uplinks that a node has acknowledged to a gateway, and must therefore not lose.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use lorawan::{DevAddr, DevEui};
+use scenario::FaultKind;
+use store::Command;
+
+use crate::oracle::{Fact, FrameStep, MemberStep, RaftStep, Reading, Seen};
+
+/// How long an uplink may exist only in memory: the deduplication window of 200 ms, up to 1 s of
+/// waiting for the node that owns the device, and the write to disk.
+const IN_MEMORY_MAX: Duration = Duration::from_millis(1_500);
+
+/// An uplink that a node has received and can verify.
+#[derive(Clone, Debug)]
+pub(super) struct Received {
+    pub(super) reading: Reading,
+    pub(super) at: Duration,
+    /// The time from which the uplink must be on a disk. `None` while a disk cannot be written.
+    safe_at: Option<Duration>,
+}
+
+/// The received uplinks that no fault excuses, by node.
+#[derive(Debug, Default)]
+pub(super) struct ReceivedUplinks {
+    by_node: BTreeMap<String, Vec<Received>>,
+    /// The index of the log entry that began each session.
+    sessions: BTreeMap<(DevEui, DevAddr), u64>,
+    applied: BTreeMap<String, u64>,
+    /// The latest uplink of each device. A node may refuse an uplink that another has overtaken.
+    latest: BTreeMap<DevEui, Reading>,
+    /// The devices that have lost their frame counters, whose uplinks a node may refuse.
+    reset: BTreeSet<DevEui>,
+    /// The nodes that end in an orderly way, by a stop or by a restart after a partition.
+    orderly: BTreeSet<String>,
+    disk_faults: u32,
+    disks_slow_until: Duration,
+    /// True once the checker cannot tell what a node is able to verify or to buffer.
+    is_off: bool,
+}
+
+impl ReceivedUplinks {
+    pub(super) fn observe(&mut self, Seen { at, fact }: &Seen) {
+        self.is_off |= fact.raises_doubt();
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few facts concern it")]
+        match fact {
+            Fact::Begins(setting) => self.is_off |= setting.small_buffer,
+            Fact::UplinkSent { reading, .. } => {
+                self.latest.insert(reading.device, reading.clone());
+            }
+            Fact::Rebooted { device, memory_lost: true } => drop(self.reset.insert(*device)),
+            Fact::Logged { index, proposals, .. } => {
+                let begun = proposals.iter().filter_map(|one| session_of(&one.command));
+                self.sessions.extend(begun.map(|session| (session, *index)));
+            }
+            Fact::Raft {
+                node,
+                step: RaftStep::Applied { index, .. } | RaftStep::Restored(index),
+            } => {
+                self.applied.insert(node.clone(), *index);
+            }
+            Fact::Taken { node, reading } => self.received(node, reading, *at),
+            Fact::Stopped { node } | Fact::Members(MemberStep::Reboots(node)) => {
+                self.orderly.insert(node.clone());
+            }
+            Fact::Started { node } => drop(self.orderly.remove(node)),
+            Fact::Down { node } => self.down(node, *at),
+            Fact::Raft { node, step: RaftStep::Wiped }
+            | Fact::Frame { node, step: FrameStep::Lost } => {
+                self.by_node.remove(node);
+            }
+            Fact::DiskLost { .. } => {
+                self.by_node.clear();
+                self.sessions.clear();
+            }
+            Fact::Stalled { until, .. } => self.slow_down(*at, *until),
+            Fact::Fault { kind, begins, .. } if hinders_writes(*kind) => {
+                self.disk_faults =
+                    self.disk_faults.saturating_add_signed(if *begins { 1 } else { -1 });
+                let open = self.by_node.values_mut().flatten();
+                open.filter(|one| one.safe_at > Some(*at)).for_each(|one| one.safe_at = None);
+            }
+            _ => {}
+        }
+    }
+
+    fn received(&mut self, node: &str, reading: &Reading, at: Duration) {
+        let begun = self.sessions.get(&(reading.device, reading.dev_addr));
+        let knows_session = begun.is_some() && self.applied.get(node) >= begun;
+        let is_latest = self.latest.get(&reading.device) == Some(reading);
+        if knows_session && is_latest && !self.is_off && !self.reset.contains(&reading.device) {
+            let safe_at = at.max(self.disks_slow_until) + IN_MEMORY_MAX;
+            let safe_at = (self.disk_faults == 0).then_some(safe_at);
+            let received = Received { reading: reading.clone(), at, safe_at };
+            self.by_node.entry(node.to_owned()).or_default().push(received);
+        }
+    }
+
+    fn slow_down(&mut self, at: Duration, until: Duration) {
+        self.disks_slow_until = self.disks_slow_until.max(until);
+        for received in self.by_node.values_mut() {
+            let recent = received.iter_mut().rev().take_while(|one| one.safe_at > Some(at));
+            recent.for_each(|one| one.safe_at = one.safe_at.max(Some(until + IN_MEMORY_MAX)));
+        }
+    }
+
+    fn down(&mut self, node: &str, at: Duration) {
+        let is_orderly = self.orderly.contains(node);
+        if let Some(received) = self.by_node.get_mut(node) {
+            received.retain(|one| one.safe_at.is_some_and(|safe_at| is_orderly || safe_at <= at));
+        }
+    }
+
+    /// Returns the uplinks that must be in the event log, each with the node that received it.
+    pub(super) fn promised(&self) -> impl Iterator<Item = (&String, &Received)> {
+        self.by_node.iter().flat_map(|(node, all)| all.iter().map(move |one| (node, one)))
+    }
+}
+
+/// Returns the session that a command begins.
+fn session_of(command: &Command) -> Option<(DevEui, DevAddr)> {
+    if let Command::AcceptJoin(join) = command {
+        Some((join.dev_eui, join.dev_addr))
+    } else if let Command::Activate { dev_eui, session } = command {
+        Some((*dev_eui, session.dev_addr))
+    } else {
+        None
+    }
+}
+
+const fn hinders_writes(kind: FaultKind) -> bool {
+    matches!(
+        kind,
+        FaultKind::SlowDisk | FaultKind::DiskFull | FaultKind::WriteError | FaultKind::FsyncError
+    )
+}
