@@ -33,6 +33,7 @@ mod signals;
 mod start;
 mod stock;
 mod story;
+mod terminal;
 mod tidy;
 mod tls;
 mod unit_file;

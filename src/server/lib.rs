@@ -1,6 +1,10 @@
 //! Runs Tern on a real machine. This crate contains the HTTP server, the configuration and the
 //! command line. The crate uses real sockets, files and clocks through tokio.
 
+// First, because its macros hold only for the modules below it.
+#[macro_use]
+mod terminal;
+
 pub mod backup;
 mod cli;
 pub mod config;

@@ -132,7 +132,7 @@ impl Progress {
 
     fn show(&mut self, bytes: u64) {
         if self.shown.elapsed() >= TELL_EVERY && io::stderr().is_terminal() {
-            eprint!("\r{} {}   ", self.doing, size(bytes));
+            std::eprint!("\r{} {}   ", self.doing, size(bytes));
             self.shown = Instant::now();
         }
     }

@@ -38,12 +38,14 @@ pub(super) fn run(args: &ServeArgs, common: &Common, out: &Out) -> Result<ExitCo
     };
     let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
     let (failures, warnings) = (count(Verdict::Failure), count(Verdict::Warning));
-    let mut lines: Vec<String> = findings.iter().flat_map(|one| lines(one, out)).collect();
-    lines.push(format!("failures: {failures}, warnings: {warnings}"));
+    let summary = format!("failures: {failures}, warnings: {warnings}");
     let answer = json!({"checks": findings, "failures": failures, "warnings": warnings});
     // Printing fails if standard output is a closed pipe. Ignore printing errors, because the exit
     // status must report the result of the checks.
-    let _ = out.done(&lines.join("\n"), &answer);
+    if !out.json {
+        let _ = findings.iter().try_for_each(|one| show(one, out));
+    }
+    let _ = out.done(&summary, &answer);
     Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -64,8 +66,8 @@ fn settings(args: &ServeArgs, common: &Common) -> Result<Config, String> {
     Ok(config)
 }
 
-/// Formats the result of one check as output lines, followed by any advice.
-fn lines(finding: &Finding, out: &Out) -> Vec<String> {
+/// Prints the result of one check, followed by any advice.
+fn show(finding: &Finding, out: &Out) -> Result<(), CliError> {
     let (colour, word) = match finding.verdict {
         Verdict::Ok => (Colour::Green, "ok  "),
         Verdict::Skipped => (Colour::Dim, "skip"),
@@ -73,13 +75,9 @@ fn lines(finding: &Finding, out: &Out) -> Vec<String> {
         Verdict::Failure => (Colour::Red, "FAIL"),
     };
     let mut text = finding.text.lines().map(clean);
-    let first = format!(
-        "{}  {:<11}  {}",
-        out.paint(colour, word),
-        finding.check,
-        text.next().unwrap_or_default()
-    );
+    let first = format!("  {:<11}  {}", finding.check, text.next().unwrap_or_default());
+    out.coloured(&[(colour, word), (Colour::Plain, &first)])?;
     let advice = finding.advice.iter().flat_map(|advice| advice.lines());
-    let below = text.chain(advice.map(|line| format!("-> {}", clean(line))));
-    [first].into_iter().chain(below.map(|line| format!("{:19}{line}", ""))).collect()
+    let mut below = text.chain(advice.map(|line| format!("-> {}", clean(line))));
+    below.try_for_each(|line| out.line(&format!("{:19}{line}", "")))
 }

@@ -153,7 +153,7 @@ fn show_gateways(client: &Client, out: &Out) -> Result<(), CliError> {
         let id = gateway["gatewayId"].as_str().unwrap_or_default();
         let name = clean(gateway["name"].as_str().unwrap_or_default());
         let state = state.to_lowercase().replace('_', " ");
-        out.line(&format!("gateway {id} {name}: {}", out.paint(colour, &state)))?;
+        out.coloured(&[(Colour::Plain, &format!("gateway {id} {name}: ")), (colour, &state)])?;
     }
     let unknown = match client.get("/api/v1/gateways/unknown") {
         Ok(unknown) => unknown,
@@ -163,8 +163,8 @@ fn show_gateways(client: &Client, out: &Out) -> Result<(), CliError> {
     for gateway in unknown["result"].as_array().into_iter().flatten() {
         let id = gateway["gatewayId"].as_str().unwrap_or_default();
         let address = gateway["address"].as_str().unwrap_or_default();
-        let verdict = out.paint(Colour::Red, "not registered");
-        out.line(&format!("gateway {id} at {address}: {verdict}"))?;
+        let gateway = format!("gateway {id} at {address}: ");
+        out.coloured(&[(Colour::Plain, &gateway), (Colour::Red, "not registered")])?;
         out.line(&format!("    -> tern gateway add {id}"))?;
     }
     Ok(())
@@ -186,8 +186,8 @@ fn print_line(item: &Value, out: &Out) -> Result<(), CliError> {
     let time = field("time");
     let clock = time.split_once('T').map_or(time.as_str(), |(_, clock)| clock);
     let clock = clock.get(..8).unwrap_or(clock);
-    let verdict = out.paint(colour, &field("verdict"));
-    out.line(&format!("{}  {:<8}  {verdict}", out.paint(Colour::Dim, clock), field("kind")))?;
+    let kind = format!("  {:<8}  ", field("kind"));
+    out.coloured(&[(Colour::Dim, clock), (Colour::Plain, &kind), (colour, &field("verdict"))])?;
     match item["remedy"].as_str() {
         Some(remedy) => out.line(&format!("          -> {}", clean(remedy))),
         None => Ok(()),
@@ -209,7 +209,7 @@ mod tests {
             event_line(&json!({"sequence": 12, "event": kind, "body": body}))
         };
         let up = event("up", json!({"fCnt": 7, "fPort": 2, "dr": 5, "data": "AQ=="}));
-        let expected = "      12  2026-11-20T12:00:00Z  up      0102030405060708  room\u{FFFD}5  \
+        let expected = "      12  2026-11-20T12:00:00Z  up      0102030405060708  room\\u000a5  \
             FCnt 7 port 2 dr 5 AQ==";
         assert_eq!(up, expected);
         assert!(event("status", json!({"batteryLevel": 50.39})).ends_with("battery 50 %"));

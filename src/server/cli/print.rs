@@ -1,5 +1,5 @@
 //! Prints results: aligned tables for people, and JSON for programs. Colours are used only on a
-//! terminal.
+//! terminal. Everything that is printed here is escaped (see `crate::terminal`).
 
 use std::io::{self, IsTerminal, Write};
 
@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::CliError;
 use super::width::{fit_columns, pad, width_of};
+use crate::terminal::{escape, escape_lines};
 
 /// Prints the server's responses as tables or as JSON.
 #[derive(Clone, Copy, Debug)]
@@ -32,16 +33,31 @@ impl Out {
         Self { json, is_terminal: io::stdout().is_terminal() && wanted }
     }
 
-    /// Prints one line of text.
+    /// Prints a text and a line feed.
     pub(super) fn line(&self, text: &str) -> Result<(), CliError> {
+        write(&format!("{}\n", escape_lines(text)))
+    }
+
+    /// Prints one line that is made of parts in different colours.
+    pub(super) fn coloured(&self, parts: &[(Colour, &str)]) -> Result<(), CliError> {
+        let parts = parts.iter().map(|(colour, text)| self.paint(*colour, &escape(text)));
+        write(&(parts.collect::<String>() + "\n"))
+    }
+
+    /// Prints the content of a file. A file or a pipe gets it unchanged, and a failure to write is
+    /// an error, because the rest would be missing unnoticed.
+    pub(super) fn data(&self, content: &str) -> Result<(), CliError> {
         let mut out = io::stdout().lock();
-        // If the program that reads the output closes the pipe, as `head` does, the `tern` command
-        // exits without an error.
-        writeln!(out, "{text}").and_then(|()| out.flush()).map_err(|_| CliError::Closed)
+        let content = if out.is_terminal() { escape_lines(content) } else { content.into() };
+        match out.write_all(content.as_bytes()).and_then(|()| out.flush()) {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(CliError::Closed),
+            Err(error) => Err(CliError::Usage(format!("standard output: {error}"))),
+        }
     }
 
     /// Colours `text` if standard output is a terminal and `NO_COLOR` is not set.
-    pub(super) fn paint(&self, colour: Colour, text: &str) -> String {
+    fn paint(&self, colour: Colour, text: &str) -> String {
         let code = match colour {
             Colour::Plain => return text.to_owned(),
             Colour::Green => "32",
@@ -95,6 +111,13 @@ impl Out {
     }
 }
 
+fn write(text: &str) -> Result<(), CliError> {
+    let mut out = io::stdout().lock();
+    // If the program that reads the output closes the pipe, as `head` does, the `tern` command
+    // exits without an error.
+    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|_| CliError::Closed)
+}
+
 /// Formats `items` as the lines of a table, making each column wide enough for its contents.
 pub(super) fn table(columns: &[(&str, &str)], items: &[Value]) -> Vec<String> {
     table_within(columns, items, usize::MAX)
@@ -119,21 +142,22 @@ fn table_within(columns: &[(&str, &str)], items: &[Value], terminal: usize) -> V
         .collect()
 }
 
-/// Formats a JSON value as a table cell. Control characters are replaced, so that text entered by
-/// another user cannot send escape sequences to the terminal.
+/// Formats a JSON value as a table cell.
 fn cell(value: Option<&Value>) -> String {
     match value {
         None | Some(Value::Null) => "-".to_owned(),
         Some(Value::String(text)) if text.is_empty() => "-".to_owned(),
         Some(Value::String(text)) => clean(text),
         Some(Value::Bool(yes)) => if *yes { "yes" } else { "no" }.to_owned(),
-        Some(value @ (Value::Number(_) | Value::Array(_) | Value::Object(_))) => value.to_string(),
+        Some(value @ (Value::Number(_) | Value::Array(_) | Value::Object(_))) => {
+            clean(&value.to_string())
+        }
     }
 }
 
-/// Replaces each control character in `text` with U+FFFD.
+/// Escapes a value before it is measured or put into a line, which its line feeds would break.
 pub(super) fn clean(text: &str) -> String {
-    text.chars().map(|letter| if letter.is_control() { '\u{FFFD}' } else { letter }).collect()
+    escape(text).into_owned()
 }
 
 /// Flattens a server response into pairs of field name and value. The server wraps the requested
@@ -161,8 +185,8 @@ fn fields_of(answer: &Value) -> Vec<(String, String)> {
 
 fn flatten(prefix: &str, value: &Value, rows: &mut Vec<(String, String)>) {
     let join = |name: &str| match prefix {
-        "" => name.to_owned(),
-        prefix => format!("{prefix}.{name}"),
+        "" => clean(name),
+        prefix => format!("{prefix}.{}", clean(name)),
     };
     match value {
         Value::Object(fields) => {
@@ -198,7 +222,8 @@ mod tests {
             json!({"name": "longer\u{1b}[2J", "on": false, "inner": {}}),
         ];
         let lines = table(&[("NAME", "/name"), ("ON", "/on"), ("N", "/inner/n")], &items);
-        let expected = ["NAME        ON   N", "a           yes  5", "longer\u{FFFD}[2J  no   -"];
+        let expected =
+            ["NAME             ON   N", "a                yes  5", r"longer\u001b[2J  no   -"];
         assert_eq!(lines, expected);
     }
 

@@ -177,6 +177,7 @@ fn start_logging(level: &str) -> Result<(), CliError> {
     let filter = tracing_subscriber::EnvFilter::try_new(format!("{level}{quiet}"))
         .map_err(|error| CliError::Usage(format!("log.level: {error}")))?;
     let subscriber = tracing_subscriber::fmt()
+        .fmt_fields(crate::terminal::LogFields)
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         // It would report a closed standard error there, and panic.

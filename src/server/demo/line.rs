@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::DemoError;
 use super::link::Message;
+use crate::terminal::escape;
 
 /// Whether the output is coloured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +55,7 @@ impl Voice {
     /// Prints an MQTT event.
     pub(super) fn event(self, event: &Event) -> Result<(), DemoError> {
         match self.json {
-            true => say(&json!({"event": event.kind, "body": event.body}).to_string()),
+            true => say(&escape(&json!({"event": event.kind, "body": event.body}).to_string())),
             false => say(&event.line(self.style)),
         }
     }
@@ -214,7 +215,8 @@ fn row(time: &str, kind: &str, device: &str, what: &str, style: Style) -> String
         (Style::Coloured, "heard") => ("\x1b[2m", "\x1b[0m"),
         (Style::Coloured, _) => ("\x1b[35m", "\x1b[0m"),
     };
-    format!("{time:<12.12}  {on}{kind:<6}{off}  {device:<16}  {}", what.trim_end())
+    let [time, kind, device, what] = [time, kind, device, what.trim_end()].map(escape);
+    format!("{time:<12.12}  {on}{kind:<6}{off}  {device:<16}  {what}")
 }
 
 /// Formats the time of day, with millisecond precision.
