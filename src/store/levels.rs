@@ -15,6 +15,7 @@ pub const FINISH_FIRST: &str = "upgrade every node, then run `tern cluster upgra
 const FEATURES: &[(u32, &str)] = &[
     (IMPORT_LEVEL, "importing and deleting many devices in one step"),
     (IMPORT_LEVEL, "gateway locations in events, and profile fields that Tern only stores"),
+    (crate::limits::IMPORT_GUARD_LEVEL, "protection of a device that joins during an import"),
     (SESSIONS_LEVEL, "limits for each MQTT session, and MQTT 5 options for queued messages"),
     (LOOKUP_LEVEL, "the limit on the search for the subscribers of a topic"),
     (CLOCKS_LEVEL, "protection of the event log from a clock that jumps"),

@@ -53,8 +53,8 @@ mod subscriptions;
 mod work;
 
 pub use apply::{
-    Applied, ApplyError, Change, Dropped, IMPORT_LEVEL, ImportedDevice, ImportedKeys, Renewal,
-    Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
+    Applied, ApplyError, Change, Dropped, IMPORT_LEVEL, ImportGuard, ImportedDevice, ImportedKeys,
+    Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage,
 };
 pub use client::{MqttMessage, MqttSubscription, MqttWill, Stamp};
 pub use client_session::{

@@ -39,6 +39,9 @@ pub const DEVICE_QUEUE_MAX: usize = 256;
 /// Maximum number of devices that a single command can import. A command of the maximum size takes
 /// a few milliseconds to apply.
 pub const IMPORT_DEVICES_MAX: usize = 256;
+/// From this feature level on, an import is refused if one of its devices has joined or sent a
+/// frame between the check of the import and its log entry.
+pub const IMPORT_GUARD_LEVEL: u32 = 10;
 /// Maximum length of an application payload in a downlink, in bytes. No region allows a longer
 /// payload.
 pub const DOWNLINK_BYTES_MAX: usize = 242;

@@ -375,6 +375,11 @@ impl State {
         self.devices.values().map(AsRef::as_ref)
     }
 
+    /// Returns the devices in the order of their DevEUIs, beginning at `first`.
+    pub fn devices_from(&self, first: DevEui) -> impl Iterator<Item = &Device> {
+        self.devices.range(first..).map(|(_, device)| device.as_ref())
+    }
+
     /// Returns the name, DevEUI and application of every device, sorted by name.
     pub fn device_names(&self) -> impl DoubleEndedIterator<Item = (&str, DevEui, Id)> {
         let names = self.index.device_names.iter();

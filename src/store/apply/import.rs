@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lorawan::DevEui;
-use mac::{DeviceSession, Sealed};
+use mac::{DeviceSession, Sealed, SessionEpoch};
 use minicbor::{Decode, Encode};
 
 use super::{Applied, Decision, check_put};
-use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX};
+use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX, IMPORT_GUARD_LEVEL};
 use crate::model::{Device, ItemState, QueueItem};
 use crate::{Command, Id, Put, Refusal, Reply, State};
 
@@ -34,6 +34,32 @@ pub struct ImportedDevice {
     /// list is empty, the device's queue stays as it is.
     #[n(3)]
     pub queue: Vec<QueueItem>,
+    /// What the proposer saw of the device when it decided what to write. The import is refused if
+    /// that has changed. Needs [`IMPORT_GUARD_LEVEL`].
+    #[n(4)]
+    pub guard: Option<ImportGuard>,
+}
+
+/// The parts of a device that change without an operator, and that an import could overwrite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ImportGuard {
+    #[n(0)]
+    last_epoch: SessionEpoch,
+    #[n(1)]
+    last_f_cnt_up: Option<u32>,
+    #[n(2)]
+    last_item: Option<Id>,
+}
+
+impl ImportGuard {
+    /// Returns a value that changes with each join, activation, uplink and queued downlink.
+    pub fn of(device: &Device) -> Self {
+        Self {
+            last_epoch: device.last_epoch,
+            last_f_cnt_up: device.session.as_ref().and_then(|session| session.uplink.last),
+            last_item: device.queue.last().map(|item| item.id),
+        }
+    }
 }
 
 /// Root keys, as in [`Command::SetDeviceKeys`].
@@ -126,9 +152,25 @@ impl State {
                 self.check_device_limit(tenant, *others)?;
                 *others += 1;
             }
+            self.check_guard(one)?;
             self.check_imported_queue(one)?;
         }
         Ok(())
+    }
+
+    fn check_guard(&self, one: &ImportedDevice) -> Result<(), Refusal> {
+        let Some(guard) = one.guard else { return Ok(()) };
+        if self.core.feature_level < IMPORT_GUARD_LEVEL {
+            return Err(crate::levels::lacking(IMPORT_GUARD_LEVEL));
+        }
+        let dev_eui = one.put.value.dev_eui;
+        if self.device(dev_eui).map(ImportGuard::of) == Some(guard) {
+            return Ok(());
+        }
+        Err(Refusal::InUse(format!(
+            "device {dev_eui} has joined or changed during the import, and nothing was written: \
+             import again"
+        )))
     }
 
     fn check_imported_queue(&self, one: &ImportedDevice) -> Result<(), Refusal> {

@@ -38,7 +38,7 @@ use std::sync::Arc;
 use clients::Opening;
 use clock::WallTime;
 use found::Founding;
-pub use import::{IMPORT_LEVEL, ImportedDevice, ImportedKeys};
+pub use import::{IMPORT_LEVEL, ImportGuard, ImportedDevice, ImportedKeys};
 use lorawan::DevEui;
 use mac::{NodeId, RequestId};
 pub use renew::{Renewal, Renewed, SAVED_AGE_MAX, SKIPPED_MIN, Usage};

@@ -55,6 +55,7 @@ fn samples() -> Vec<Command> {
             keys: Some(ImportedKeys { nwk_key: sealed(1), app_key: None }),
             session: None,
             queue: vec![item(1, false, 1)],
+            guard: None,
         }]),
         Command::SetTimeBack(wall(0)),
         Command::SkipNumbers(wall(0)),

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::limits::{DEVICE_QUEUE_MAX, IMPORT_DEVICES_MAX};
-use crate::{ImportedDevice, ImportedKeys};
+use crate::{ImportGuard, ImportedDevice, ImportedKeys};
 
 fn eui(number: u16) -> DevEui {
     let [high, low] = number.to_be_bytes();
@@ -12,7 +12,7 @@ fn eui(number: u16) -> DevEui {
 
 fn with_keys(put: Put<Device>) -> ImportedDevice {
     let keys = Some(ImportedKeys { nwk_key: sealed(7), app_key: None });
-    ImportedDevice { put, keys, session: None, queue: Vec::new() }
+    ImportedDevice { put, keys, session: None, queue: Vec::new(), guard: None }
 }
 
 fn born(number: u16) -> ImportedDevice {
@@ -106,4 +106,23 @@ fn an_older_log_does_not_know_it() {
     let mut log = Log::with_device();
     log.state.core.feature_level = 2;
     log.refused(Command::ImportDevices(vec![born(1)]));
+}
+
+#[test]
+fn an_import_is_refused_if_its_device_has_changed_since_the_check() {
+    let guarded = |log: &Log| {
+        let guard = Some(ImportGuard::of(log.device()));
+        Command::ImportDevices(vec![born(1), ImportedDevice { guard, ..moved() }])
+    };
+    let joined = Command::AcceptJoin(Box::new(join(7, 1)));
+    for between in [joined, accept(uplink(300)), enqueue(item(1, false, 1))] {
+        let mut log = Log::with_session();
+        let import = guarded(&log);
+        log.ask(between.clone());
+        assert!(matches!(log.refused(import), Refusal::InUse(_)), "{between:?}");
+        log.done(guarded(&log));
+    }
+    let mut older = Log::with_session();
+    older.state.core.feature_level = 9;
+    assert!(matches!(older.refused(guarded(&older)), Refusal::Invalid(_)));
 }
