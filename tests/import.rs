@@ -1,6 +1,7 @@
 //! Tests `tern device import`: a dry run writes nothing, a file with an error is refused as a
-//! whole, and a second import of the same file changes nothing.
+//! whole, and a second import of the same file changes nothing. Also tests `tern device export`.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
@@ -13,9 +14,12 @@ struct Office {
 }
 
 impl Office {
+    fn empty() -> Self {
+        Self { tern: Tern::start(env!("CARGO_BIN_EXE_tern-under-test").as_ref(), "EU868", &[]) }
+    }
+
     fn open() -> Self {
-        let binary = env!("CARGO_BIN_EXE_tern-under-test").as_ref();
-        let tern = Tern::start(binary, "EU868", &[]);
+        let Self { tern } = Self::empty();
         tern.ok(&["application", "add", "office"]);
         tern.ok(&["profile", "add", "sensor"]);
         Self { tern }
@@ -101,4 +105,98 @@ fn thousands_go_in_by_pieces() {
     let (done, text, error) = office.import(&file, &[]);
     assert!(done && text.starts_with("3000 imported, 0 failed"), "{text}{error}");
     assert_eq!(office.count(), 3_000);
+    let exported = office.tern.ok(&["device", "export"]);
+    let euis = exported.lines().skip(1).map(|line| line.split(',').next());
+    assert!(euis.eq(rows.lines().map(|line| line.split(',').next())));
+}
+
+#[test]
+fn a_key_sheet_imported_again_takes_nothing_back() {
+    let office = Office::open();
+    let eui = "70b3d57ed0000001";
+    let sheet =
+        format!("SN,DevEUI,AppKey,DevAddr,NwkSKey,AppSKey\n17,{eui},{KEY},0a0b0c0d,{KEY},{KEY}");
+    let sheet = office.file("sheet.csv", sheet);
+    assert!(office.import(&sheet, &[]).0);
+    let other = "ab".repeat(16);
+    office.tern.ok(&["device", "update", "17", "--rename", "hall"]);
+    office.tern.ok(&["device", "keys", eui, "--app-key", &other]);
+    let activate = ["device", "activate", eui, "--nwk-s-key", &other, "--app-s-key", &other];
+    office.tern.ok(&activate);
+    let activation =
+        || office.tern.json(&["device", "activation", "hall"])["deviceActivation"].take();
+    let live = activation();
+    let (done, text, _) = office.import(&sheet, &[]);
+    assert_eq!(activation(), live, "{text}");
+    assert!(
+        done && text.contains("kept its keys (--replace-keys takes the file's), session"),
+        "{text}"
+    );
+    office.tern.ok(&activate);
+    assert_eq!(activation(), live, "the same command draws no other address");
+    assert!(office.import(&sheet, &["--replace-session"]).0);
+    assert_eq!(activation()["devAddr"], "0a0b0c0d");
+    assert_eq!(office.tern.json(&["device", "keys", eui])["deviceKeys"]["nwkKey"], other);
+}
+
+#[test]
+fn foreign_names_plans_and_missing_keys_stop_an_import_until_an_option_decides() {
+    let office = Office::open();
+    for (column, value, reason, options) in [
+        ("application", "theirs", "no application `theirs`", &["--application", "office"][..]),
+        (
+            "frequency_plan_id",
+            "AU_915_928_FSB_2",
+            "is for EU868",
+            &["--column", "frequency_plan_id=none"],
+        ),
+        ("name", "a\n70b3d57ed0000099,,b", "no key is given", &["--allow-keyless"]),
+    ] {
+        let before = office.count();
+        let file = format!("dev_eui,app_key,{column}\n70b3d57ed000000{before},{KEY},{value}\n");
+        let file = office.file("list.csv", file);
+        let (done, text, _) = office.import(&file, &[]);
+        assert!(!done && text.contains(reason) && office.count() == before, "{text}");
+        let (done, text, error) = office.import(&file, options);
+        assert!(done && office.count() > before, "{text}{error}");
+    }
+}
+
+#[test]
+fn devices_move_from_one_new_server_to_another_by_export_and_import() {
+    let (old, eui) = (Office::empty(), "70b3d57ed0000001");
+    assert!(!old.tern.run(&["device", "add", "70b3", "--app-key", KEY]).status.success());
+    assert_eq!(old.tern.json(&["profile", "list"])["totalCount"], 0);
+    old.tern.ok(&["device", "add", eui, "--app-key", KEY, "--name", "=hall", "--tag", "floor=-1"]);
+    old.tern.ok(&[
+        "device",
+        "activate",
+        eui,
+        "--nwk-s-key",
+        KEY,
+        "--app-s-key",
+        KEY,
+        "--fcnt-up",
+        "9",
+    ]);
+    let plain = old.tern.ok(&["device", "export"]);
+    assert!(plain.contains(",'=hall,") && !plain.contains(KEY), "{plain}");
+
+    let everything = ["device", "export", "--keys", "--sessions"];
+    let new = Office::empty();
+    for name in ["all.csv", "all.json"] {
+        let file = old.tern.data().join(name);
+        let export = [&everything[..], &[file.to_str().unwrap()]].concat();
+        old.tern.ok(&export);
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert!(!old.tern.run(&export).status.success(), "a file is not overwritten unasked");
+        old.tern.ok(&[&export[..], &["--replace"]].concat());
+        let applications = new.tern.json(&["application", "list"]);
+        assert!(new.import(&file, &["--dry-run"]).1.contains("would register 1"));
+        assert_eq!(new.tern.json(&["application", "list"]), applications);
+        let (done, text, error) = new.import(&file, &[]);
+        assert!(done, "{text}{error}");
+        assert_eq!(new.tern.json(&everything), old.tern.json(&everything));
+        new.tern.ok(&["device", "delete", eui]);
+    }
 }

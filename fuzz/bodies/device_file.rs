@@ -1,10 +1,10 @@
-//! Fuzzes the parser for the CSV and JSON files from which LoRaWAN devices are imported. The parser
+//! Fuzzes the parser for the CSV, xlsx and JSON files from which devices are imported. The parser
 //! must never panic, and its error message must be one short line. Every parsed device must survive
 //! a JSON round trip unchanged.
 
 use std::collections::BTreeSet;
 
-use server::device_file::{FileError, Reading};
+use server::device_file::{FileError, ReadOptions, Reading};
 
 /// The maximum length of an error message in bytes. A message should be short enough to read in a
 /// terminal.
@@ -12,7 +12,7 @@ const MESSAGE_LEN_MAX: usize = 1_000;
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {
-    let reading = match Reading::of(bytes, false) {
+    let reading = match Reading::of(bytes, ReadOptions::default()) {
         Ok(reading) => reading,
         Err(error) => return refused(&error),
     };
@@ -34,7 +34,8 @@ pub fn run(bytes: &[u8]) {
         assert!(eui.len() == 16 && digits, "{eui:?}");
         assert!(euis.insert(eui.clone()), "{eui} twice");
         let written = serde_json::to_vec(device).expect("plain values");
-        let again = Reading::of(&written, false).expect("what was read can be written");
+        let again =
+            Reading::of(&written, ReadOptions::default()).expect("what was read can be written");
         let again = again.rows.first().and_then(|row| row.device.as_ref().ok());
         assert_eq!(again, Some(device), "{}", String::from_utf8_lossy(&written));
     }

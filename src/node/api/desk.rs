@@ -352,7 +352,10 @@ where
 pub(super) fn checked_name(field: &str, name: &str) -> Result<String, ApiError> {
     let name = name.trim();
     let length = name.chars().count();
-    if length == 0 || length > NAME_MAX || name.chars().any(char::is_control) {
+    if name.chars().any(char::is_control) {
+        return Err(ApiError::invalid(field, "a name has no line break, tab or control character"));
+    }
+    if length == 0 || length > NAME_MAX {
         let why = format!("a name of 1 to {NAME_MAX} characters is needed");
         return Err(ApiError::invalid(field, why));
     }

@@ -6,13 +6,13 @@ use super::wire::{
     ActivationDetails, ApiKey, ApiKeyCreated, Application, ApplicationDetails, ApplicationListItem,
     ClusterInfo, ClusterSettings, Created, Device, DeviceActivation, DeviceDetails, DeviceImport,
     DeviceKeys, DeviceKeysDetails, DeviceListItem, DeviceProfile, DeviceProfileDetails,
-    DeviceProfileListItem, DevicesImport, DiscoveryInfo, Empty, EventPage, Gateway, GatewayDetails,
-    GatewayListItem, Health, ImportReport, List, ListQuery, LoginToken, MemberEventPage,
-    MembershipAnswer, Metric, MqttClients, MqttRoutes, MqttSession, MqttUser, MqttUserCreated,
-    NewPassword, NewUser, NextFCntDown, NodeInfo, PartitionInfo, Profile, QueueItem, QueueItems,
-    RandomDevAddr, RouteCheck, Tenant, TenantDetails, TenantListItem, TenantUser,
-    TenantUserDetails, TenantUserListItem, UnknownGateway, User, UserCreated, UserDetails,
-    UserListItem, WatchPage,
+    DeviceProfileListItem, DeviceVerdict, DevicesExport, DevicesImport, DiscoveryInfo, Empty,
+    EventPage, ExportQuery, Gateway, GatewayDetails, GatewayListItem, Health, ImportReport, List,
+    ListQuery, LoginToken, MemberEventPage, MembershipAnswer, Metric, MqttClients, MqttRoutes,
+    MqttSession, MqttUser, MqttUserCreated, NewPassword, NewUser, NextFCntDown, NodeInfo,
+    PartitionInfo, Profile, QueueItem, QueueItems, RandomDevAddr, RouteCheck, Tenant,
+    TenantDetails, TenantListItem, TenantUser, TenantUserDetails, TenantUserListItem,
+    UnknownGateway, User, UserCreated, UserDetails, UserListItem, WatchPage,
 };
 
 /// The credentials of a caller of the API.
@@ -135,6 +135,7 @@ impl Operation {
                 | Self::ListDeviceProfiles(_)
                 | Self::GetDevice(_)
                 | Self::ListDevices(_)
+                | Self::ExportDevices(_)
                 | Self::GetDeviceKeys(_)
                 | Self::GetActivation(_)
                 | Self::GetQueue { .. }
@@ -322,6 +323,8 @@ pub enum Operation {
     ImportDevice(Box<DeviceImport>),
     /// Import many devices, or only report what the import would change.
     ImportDevices(DevicesImport),
+    /// Read a page of devices in the form that an import takes.
+    ExportDevices(ExportQuery),
     /// Fetch events from the event log.
     ReadEvents(EventFilter),
     /// Fetch entries from the live view, the activity feed that `tern watch` displays.
@@ -465,6 +468,10 @@ pub enum Outcome {
     Devices(List<DeviceListItem>),
     /// The response to [`Operation::ImportDevices`].
     Imported(ImportReport),
+    /// The response to [`Operation::ImportDevice`].
+    ImportedOne(DeviceVerdict),
+    /// The response to [`Operation::ExportDevices`].
+    Exported(DevicesExport),
     /// The response to [`Operation::GetDeviceKeys`].
     DeviceKeys(DeviceKeysDetails),
     /// The response to [`Operation::GetActivation`].

@@ -54,6 +54,7 @@ impl Desk<'_> {
             O::CancelItem { device, item } => self.cancel_item(&device, &item),
             O::ImportDevice(import) => self.import_device(*import),
             O::ImportDevices(import) => self.import_devices(import),
+            O::ExportDevices(query) => self.export_devices(&query),
             other => unreachable!("answered elsewhere: {other:?}"),
         }
     }
@@ -291,7 +292,7 @@ impl<'a> Desk<'a> {
         Ok(Answer::Now(Outcome::Activation(wire::ActivationDetails { device_activation })))
     }
 
-    fn activation_to_wire(
+    pub(super) fn activation_to_wire(
         &self,
         dev_eui: DevEui,
         session: &DeviceSession,
@@ -344,7 +345,7 @@ impl<'a> Desk<'a> {
 /// it first uses the new keys. This function prefers the pending session to the active session. An
 /// application that encrypts payloads itself needs the new session keys right after the join, to
 /// queue its first downlink.
-fn newest_session(device: &Device) -> Option<&DeviceSession> {
+pub(super) fn newest_session(device: &Device) -> Option<&DeviceSession> {
     device.pending_session.as_ref().or(device.session.as_ref())
 }
 
@@ -412,6 +413,6 @@ pub(super) fn status_to_wire(status: DeviceStatus) -> wire::DeviceStatus {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,9 +1,10 @@
 //! Imports devices from another server or from a list of keys.
 //!
-//! Importing a single device overwrites any existing registration of that device with the imported
-//! data. If a device already exists, a bulk import changes only the supplied fields. The response
-//! to a bulk import lists the changes. With `dryRun`, the server writes nothing. An import is a
-//! single command in the Raft log, so either all of its devices are written or none are.
+//! If a device already exists, an import changes only the supplied fields, and the response lists
+//! the changes. The device's session, its queue and root keys that it has used are replaced only on
+//! request, because a list of keys is usually older than they are. With `dryRun`, the server writes
+//! nothing. An import is a single command in the Raft log, so either all of its devices are written
+//! or none are.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +12,19 @@ use clock::WallTime;
 use lorawan::{DevEui, Region};
 use mac::transition::AbpActivation;
 use mac::{DeviceSession, MacProfile};
-use store::limits::IMPORT_DEVICES_MAX;
+use store::limits::{IMPORT_DEVICES_MAX, IMPORT_GUARD_LEVEL};
 use store::model::{Device, ItemState, QueueItem};
-use store::{Command, IMPORT_LEVEL, Id, ImportedDevice, ImportedKeys, Put};
+use store::{Command, IMPORT_LEVEL, Id, ImportGuard, ImportedDevice, ImportedKeys, Put};
 
 use super::desk::{Answer, Desk, denied, parse_eui};
 use super::error::ApiError;
+use super::frequency_plan;
 use super::operation::Outcome;
 use super::ops_device::{activated, parse_dev_addr, session_keys};
 use super::ops_profile::parse_channels;
 use super::wire::{
-    self, DeviceChange, DeviceVerdict, DevicesImport, Empty, GivenDevice, ImportAction,
-    ImportReport, ImportedItem, ImportedSession,
+    self, DeviceChange, DeviceVerdict, DevicesImport, GivenDevice, ImportAction, ImportReport,
+    ImportedItem, ImportedSession,
 };
 use crate::vault::aad_root;
 
@@ -33,18 +35,33 @@ const IMPORTED_ITEMS_MAX: usize = 256;
 impl Desk<'_> {
     pub(super) fn import_device(&mut self, import: wire::DeviceImport) -> Result<Answer, ApiError> {
         self.need_admin()?;
-        let one = self.imported(import)?;
-        Answer::done(self.import_commands(vec![one]), Outcome::Empty(Empty {}))
+        let wire::DeviceImport { device, device_keys, session, queue, .. } = import;
+        let options = DevicesImport {
+            replace_session: import.replace_session,
+            replace_keys: import.replace_keys,
+            ..DevicesImport::default()
+        };
+        let given = wire::DeviceToImport { device, device_keys, session, queue, region: None };
+        let mut verdict = DeviceVerdict::default();
+        match self.import_of(given, &options, &mut verdict)? {
+            Some(one) => {
+                Answer::done(self.import_commands(vec![one]), Outcome::ImportedOne(verdict))
+            }
+            None => Ok(Answer::Now(Outcome::ImportedOne(verdict))),
+        }
     }
 
     /// Converts an imported device from its API representation to its Raft command representation.
-    fn imported(&mut self, import: wire::DeviceImport) -> Result<ImportedDevice, ApiError> {
+    fn imported(
+        &mut self,
+        new: Device,
+        import: wire::DeviceToImport,
+    ) -> Result<ImportedDevice, ApiError> {
         if import.queue.len() > IMPORTED_ITEMS_MAX {
             let why = format!("at most {IMPORTED_ITEMS_MAX} downlinks");
             return Err(ApiError::invalid("queue", why));
         }
-        let dev_eui = parse_eui("device.devEui", &import.device.dev_eui)?;
-        let new = self.device_of_wire(dev_eui, import.device)?;
+        let dev_eui = new.dev_eui;
         let profile = &self.profile_of(&new)?.mac;
         let keys = match import.device_keys.filter(|keys| !is_blank(keys)) {
             Some(keys) => Some(self.imported_keys(dev_eui, profile, &keys)?),
@@ -59,7 +76,8 @@ impl Desk<'_> {
         };
         let queue = import.queue.into_iter().map(|item| self.imported_item(item));
         let queue = queue.collect::<Result<_, _>>()?;
-        Ok(ImportedDevice { put: Put { must_exist: None, value: new }, keys, session, queue })
+        let put = Put { must_exist: Some(self.view.state.device(dev_eui).is_some()), value: new };
+        Ok(ImportedDevice { put, keys, session, queue, guard: None })
     }
 
     /// Builds the commands that store the imported devices. Usually, one command imports all
@@ -164,20 +182,18 @@ impl Desk<'_> {
 
 /// Bulk import.
 impl Desk<'_> {
-    pub(super) fn import_devices(&mut self, import: DevicesImport) -> Result<Answer, ApiError> {
+    pub(super) fn import_devices(&mut self, mut import: DevicesImport) -> Result<Answer, ApiError> {
         let count = import.devices.len();
         if count > IMPORT_DEVICES_MAX {
             let why = format!("{count} devices, at most {IMPORT_DEVICES_MAX} in one request");
             return Err(ApiError::invalid("devices", why));
         }
-        let DevicesImport { devices, dry_run, new_only, application_id, device_profile_id } =
-            import;
-        let defaults = Defaults { new_only, application_id, device_profile_id };
+        let (devices, dry_run) = (core::mem::take(&mut import.devices), import.dry_run);
         let mut report = ImportReport { dry_run, ..ImportReport::default() };
         let (mut wanted, mut names) = (Vec::new(), BTreeSet::new());
         for (at, given) in devices.into_iter().enumerate() {
             let mut verdict = DeviceVerdict::default();
-            let one = self.import_of(given, &defaults, &mut verdict).and_then(|one| match &one {
+            let one = self.import_of(given, &import, &mut verdict).and_then(|one| match &one {
                 Some(again) if !names.insert(again.put.value.dev_eui) => {
                     Err(ApiError::invalid("devEui", "another device of this import has it"))
                 }
@@ -204,8 +220,8 @@ impl Desk<'_> {
     /// Returns the data to write for one imported device, or `None` if nothing would change.
     fn import_of(
         &mut self,
-        given: wire::DeviceToImport,
-        defaults: &Defaults,
+        mut given: wire::DeviceToImport,
+        options: &DevicesImport,
         verdict: &mut DeviceVerdict,
     ) -> Result<Option<ImportedDevice>, ApiError> {
         verdict.dev_eui.clone_from(&given.device.dev_eui);
@@ -221,22 +237,32 @@ impl Desk<'_> {
         if owner.is_some_and(|owner| !self.rights(owner).devices) {
             return Err(denied("a device administrator of the tenant that has this device"));
         }
-        if old.is_some() && defaults.new_only {
+        if old.is_some() && options.new_only {
             verdict.action = ImportAction::Kept;
             return Ok(None);
         }
-        let device = self.given_over(given.device, old, defaults, verdict);
-        let (device_keys, session, queue) = (given.device_keys, given.session, given.queue);
-        let mut one = self.imported(wire::DeviceImport { device, device_keys, session, queue })?;
-        one.put.must_exist = Some(old.is_some());
+        let device = self.given_over(core::mem::take(&mut given.device), old, options, verdict);
+        let new = self.device_of_wire(dev_eui, device)?;
+        let profile = &self.profile_of(&new)?.mac;
+        if let Some(plan) = given.region.as_deref().filter(|plan| !plan.trim().is_empty()) {
+            let note = frequency_plan::check(plan, &profile.region, profile.channels);
+            verdict.notes.extend(note.map_err(|why| ApiError::invalid("region", why))?);
+        }
+        let mut one = self.imported(new, given)?;
+        let has_session = one.session.is_some() || old.is_some_and(is_activated);
+        let has_keys = one.keys.is_some() || old.is_some_and(|old| old.keys.is_some());
+        verdict.is_keyless = !has_keys && !has_session;
         let Some(old) = old else {
             verdict.action = ImportAction::Created;
-            if one.keys.is_none() && one.session.is_none() {
+            if verdict.is_keyless {
                 verdict.notes.push("without a key it can neither join nor send".to_owned());
+            } else if !has_session && !profile.supports_otaa {
+                verdict.notes.push("its profile is for ABP, but it has no session".to_owned());
             }
             return Ok(Some(one));
         };
-        verdict.changes = self.changes(old, &mut one);
+        verdict.kept_fields = self.keep(old, &mut one, options);
+        verdict.changes = self.changes(old, &one);
         if verdict.changes.is_empty() {
             verdict.action = ImportAction::Unchanged;
             return Ok(None);
@@ -252,7 +278,7 @@ impl Desk<'_> {
         &self,
         given: GivenDevice,
         old: Option<&Device>,
-        defaults: &Defaults,
+        defaults: &DevicesImport,
         verdict: &mut DeviceVerdict,
     ) -> wire::Device {
         let state = self.view.state;
@@ -294,9 +320,10 @@ impl Desk<'_> {
             all
         };
         let join_eui = old.and_then(|old| old.join_eui).map(|eui| eui.to_string());
+        let name = old.map(|old| &old.name).or(given.default_name.as_ref());
         wire::Device {
             dev_eui: given.dev_eui,
-            name: text(given.name.filter(|name| !name.is_empty()), old.map(|old| &old.name)),
+            name: text(given.name.filter(|name| !name.is_empty()), name),
             description: text(given.description, old.map(|old| &old.description)),
             application_id,
             device_profile_id,
@@ -312,12 +339,44 @@ impl Desk<'_> {
         }
     }
 
-    /// Lists the changes that the import would make to an existing device. If the device's root
-    /// keys are unchanged, this method removes them from the import to avoid rewriting them.
-    /// Likewise, if the import data contains the device's current LoRaWAN session, the session is
-    /// not written again. Rewriting the session would overwrite the device's current frame
-    /// counters.
-    fn changes(&self, old: &Device, one: &mut ImportedDevice) -> Vec<DeviceChange> {
+    /// Removes from the import what the device already has, and what it must keep.
+    ///
+    /// * Returns the names of what it keeps although the import differs.
+    fn keep(&self, old: &Device, one: &mut ImportedDevice, options: &DevicesImport) -> Vec<String> {
+        let mut kept = Vec::new();
+        one.keys = one.keys.take().filter(|keys| !self.has_keys(old, keys));
+        // Until a device is activated, other keys are most likely the correction of a mistake.
+        let is_in_use =
+            old.keys.as_ref().is_some_and(|keys| is_activated(old) || !keys.dev_nonces.is_empty());
+        if is_in_use && !options.replace_keys && one.keys.take().is_some() {
+            kept.push("keys");
+        }
+        let same = one.session.as_deref().and_then(|given| same_session(old, given));
+        if same.zip(one.session.as_deref()).is_some_and(|(ours, given)| !is_ahead(given, ours)) {
+            one.session = None;
+        }
+        if !options.replace_session {
+            if is_activated(old) && one.session.take().is_some() {
+                kept.push(if same.is_some() { "counters" } else { "session" });
+            }
+            // A repeated import would send the same downlinks again.
+            if !one.queue.is_empty() && (is_activated(old) || !old.queue.is_empty()) {
+                one.queue.clear();
+                kept.push("queue");
+            }
+        }
+        // A join or an uplink can reach the log before the import, and outdate these decisions.
+        let relies_on_state = (one.keys.is_some() && old.keys.is_some() && !options.replace_keys)
+            || (one.session.is_some() && (same.is_some() || !options.replace_session))
+            || (!one.queue.is_empty() && !options.replace_session);
+        if relies_on_state && self.view.state.feature_level() >= IMPORT_GUARD_LEVEL {
+            one.guard = Some(ImportGuard::of(old));
+        }
+        kept.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Lists the changes that the import would make to an existing device.
+    fn changes(&self, old: &Device, one: &ImportedDevice) -> Vec<DeviceChange> {
         let state = self.view.state;
         let new = &one.put.value;
         let mut changes = Vec::new();
@@ -355,14 +414,6 @@ impl Desk<'_> {
         mark("description", old.description != new.description);
         mark("tags", old.tags != new.tags);
         mark("variables", old.variables != new.variables);
-        one.keys = one.keys.take().filter(|keys| !self.has_keys(old, keys));
-        // Comparing the encrypted session keys is enough, because unchanged keys keep their
-        // existing ciphertext (see `seal_session`).
-        let used = |given: &DeviceSession| {
-            let session = old.session.as_ref();
-            session.is_some_and(|s| s.keys == given.keys && s.dev_addr == given.dev_addr)
-        };
-        one.session = one.session.take().filter(|given| !used(given));
         mark("keys", one.keys.is_some());
         mark("session", one.session.is_some());
         mark("queue", !one.queue.is_empty());
@@ -375,15 +426,29 @@ impl Desk<'_> {
         let open = |sealed| self.view.vault.open(&aad, sealed);
         let Some(keys) = &old.keys else { return false };
         open(&keys.nwk_key) == open(&given.nwk_key)
-            && keys.app_key.as_ref().map(open) == given.app_key.as_ref().map(open)
+            && (given.app_key.is_none()
+                || keys.app_key.as_ref().map(open) == given.app_key.as_ref().map(open))
     }
 }
 
-/// Settings that apply to every device in a bulk import.
-struct Defaults {
-    new_only: bool,
-    application_id: String,
-    device_profile_id: String,
+/// A device that has joined counts as activated before its first uplink, too.
+fn is_activated(device: &Device) -> bool {
+    device.session.is_some() || device.pending_session.is_some()
+}
+
+/// Returns the device's session that has the address and keys of `given`. Comparing the encrypted
+/// keys is enough, because unchanged keys keep their ciphertext (see `seal_session`).
+fn same_session<'a>(device: &'a Device, given: &DeviceSession) -> Option<&'a DeviceSession> {
+    let mut sessions = [&device.session, &device.pending_session].into_iter().flatten();
+    sessions.find(|ours| ours.keys == given.keys && ours.dev_addr == given.dev_addr)
+}
+
+/// Returns whether `given` is a later state of the session `ours`. The uplink counter must not go
+/// back, or old frames would be accepted again. The log never lowers a downlink counter.
+fn is_ahead(given: &DeviceSession, ours: &DeviceSession) -> bool {
+    let later_down = given.n_f_cnt_down.next > ours.n_f_cnt_down.next
+        || given.a_f_cnt_down.next > ours.a_f_cnt_down.next;
+    given.uplink.last > ours.uplink.last || (given.uplink.last == ours.uplink.last && later_down)
 }
 
 fn is_blank(keys: &wire::DeviceKeys) -> bool {

@@ -33,6 +33,7 @@ impl Operation {
                 | Self::ListApplications(_)
                 | Self::ListDeviceProfiles(_)
                 | Self::ListDevices(_)
+                | Self::ExportDevices(_)
                 | Self::ListGateways(_)
                 | Self::ListMqttUsers(_)
                 | Self::ListMqttSessions(_)

@@ -9,6 +9,7 @@ use super::client::{CliError, Client, part};
 use super::delete::Sure;
 use super::import;
 use super::network::{ListArgs, TagArgs, change, id, set, text};
+use super::parents::Parent;
 use super::print::Out;
 use super::teach;
 
@@ -72,10 +73,13 @@ pub(super) enum DeviceCommand {
     /// Clear a device's DevNonce history, so that the device can join again after it has been
     /// reset.
     FlushNonces { device: String },
-    /// Register many devices from a CSV or JSON file, which can include active sessions exported
-    /// from another network server.
+    /// Register many devices from a CSV, xlsx or JSON file, which can include active sessions
+    /// exported from another network server.
     #[command(after_help = teach::DEVICE_IMPORT)]
     Import(import::ImportArgs),
+    /// Write the devices to a CSV or JSON file that can be imported again.
+    #[command(after_help = teach::DEVICE_EXPORT)]
+    Export(import::export::ExportArgs),
 }
 
 /// Options for the root keys of a device.
@@ -118,10 +122,10 @@ pub(super) struct AddArgs {
     dev_eui: String,
     #[arg(long)]
     name: Option<String>,
-    /// Application that the device belongs to; can be left out if only one application exists.
+    /// Application that the device belongs to; can be left out unless several exist.
     #[arg(long)]
     application: Option<String>,
-    /// Device profile to use; can be left out if only one profile exists.
+    /// Device profile to use; can be left out unless several exist.
     #[arg(long)]
     profile: Option<String>,
     #[command(flatten)]
@@ -142,7 +146,7 @@ pub(super) struct AddArgs {
 #[derive(Clone, Debug, Args)]
 pub(super) struct ActivateArgs {
     device: String,
-    /// DevAddr; by default the server picks a random address.
+    /// DevAddr; by default a random one, or the present one if the NwkSKey stays the same.
     #[arg(long)]
     dev_addr: Option<String>,
     #[arg(long, value_name = "KEY")]
@@ -227,41 +231,35 @@ pub(super) fn device(command: DeviceCommand, client: &Client, out: &Out) -> Resu
             out.done(&format!("device {device} may use any DevNonce again"), &answer)
         }
         C::Import(args) => import::run(&args, client, out),
+        C::Export(args) => import::export::run(&args, client, out),
     }
 }
 
-/// Fetches a list from the server, and returns the ID of the list's only entry. If the list has
-/// several entries, the error asks the user to choose one.
-fn the_only(client: &Client, path: &str, flag: &str, how: &str) -> Result<String, CliError> {
-    let list = client.get(&format!("{path}?limit=20"))?;
-    let items = list["result"].as_array().cloned().unwrap_or_default();
-    match items.as_slice() {
-        [only] => Ok(id(only).to_owned()),
-        [] => Err(CliError::Usage(format!("there is nothing to use for {flag} yet: {how}"))),
-        several => {
-            let names = several.iter().filter_map(|item| item["name"].as_str());
-            let names = names.collect::<Vec<_>>().join(", ");
-            Err(CliError::Usage(format!("choose one with {flag}: {names}")))
+/// Returns the application and the profile of a new device, and makes them if there are none.
+fn parents(args: &AddArgs, client: &Client) -> Result<(String, String), CliError> {
+    let application = Parent::Application.choose(client, args.application.as_ref())?;
+    let profile = Parent::Profile.choose(client, args.profile.as_ref())?;
+    for (parent, (name, is_missing)) in
+        [(Parent::Profile, &profile), (Parent::Application, &application)]
+    {
+        if *is_missing {
+            // A mistyped EUI leaves nothing behind.
+            for (field, eui) in
+                [("devEui", Some(&args.dev_eui)), ("joinEui", args.join_eui.as_ref())]
+            {
+                if let Some(Err(error)) = eui.map(|eui| eui.parse::<lorawan::DevEui>()) {
+                    return Err(CliError::Usage(format!("{field}: {error}")));
+                }
+            }
+            parent.make(client, name)?;
         }
     }
+    Ok((application.0, profile.0))
 }
 
 fn add(args: &AddArgs, client: &Client, out: &Out) -> Result<(), CliError> {
     args.keys.check()?;
-    let application = match &args.application {
-        Some(name) => name.clone(),
-        None => {
-            let how = "tern application add NAME";
-            the_only(client, "/api/applications", "--application", how)?
-        }
-    };
-    let profile = match &args.profile {
-        Some(name) => name.clone(),
-        None => {
-            let how = "tern profile add NAME";
-            the_only(client, "/api/device-profiles", "--profile", how)?
-        }
-    };
+    let (application, profile) = parents(args, client)?;
     let mut object = json!({"devEui": args.dev_eui, "name": args.name,
         "applicationId": application, "deviceProfileId": profile, "joinEui": args.join_eui,
         "description": args.description, "skipFcntCheck": args.skip_fcnt_check});
@@ -302,9 +300,15 @@ fn keys(device: &str, keys: &KeyArgs, client: &Client, out: &Out) -> Result<(), 
 }
 
 fn activate(args: &ActivateArgs, client: &Client, out: &Out) -> Result<(), CliError> {
-    let dev_addr = match &args.dev_addr {
-        Some(given) => given.clone(),
-        None => {
+    let before =
+        client.get(&format!("{}/activation", one(&args.device)))?["deviceActivation"].take();
+    let bytes = |key: &str| key.parse::<lorawan::Key>().ok().map(|key| *key.expose());
+    let has_same_key = before["nwkSEncKey"].as_str().and_then(bytes) == bytes(&args.nwk_s_key);
+    let dev_addr = match (&args.dev_addr, before["devAddr"].as_str()) {
+        (Some(given), _) => given.clone(),
+        // The command is repeated, and the device has been set up with the first address.
+        (None, Some(present)) if has_same_key => present.to_owned(),
+        (None, _) => {
             let path = format!("{}/get-random-dev-addr", one(&args.device));
             let drawn = client.post(&path, &json!({}))?;
             drawn["devAddr"].as_str().unwrap_or_default().to_owned()
@@ -315,6 +319,12 @@ fn activate(args: &ActivateArgs, client: &Client, out: &Out) -> Result<(), CliEr
         "sNwkSIntKey": key, "fNwkSIntKey": key, "appSKey": args.app_s_key,
         "fCntUp": args.fcnt_up, "nFCntDown": args.fcnt_down}});
     let answer = client.post(&format!("{}/activate", one(&args.device)), &body)?;
+    if let Some(address) = before["devAddr"].as_str() {
+        eprintln!(
+            "note: this ends its session as {address}, at uplink counter {}",
+            before["fCntUp"]
+        );
+    }
     out.done(&format!("device {} is activated as {dev_addr}", args.device), &answer)
 }
 

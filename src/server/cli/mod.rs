@@ -19,6 +19,7 @@ mod mqtt;
 mod mqtt_limits;
 mod netsplit;
 mod network;
+mod parents;
 mod print;
 mod remote;
 mod serve;

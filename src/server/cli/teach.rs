@@ -84,13 +84,14 @@ pub(super) const DEVICE_ADD: &str = "\
   tern device add 70-B3-D5-7E-D0-00-12-34 --name room-5 --application office --profile room-sensor
 LoRaWAN 1.0.x: give the key on the device's label with --app-key. (The REST API calls this key
 nwkKey.) LoRaWAN 1.1: give both --nwk-key and --app-key. If there is only one application or
-profile, its option can be left out.";
+profile, its option can be left out. If there is none yet, it is made.";
 
 pub(super) const DEVICE_IMPORT: &str = "\
   tern device import keys.csv --dry-run                      shows what would be done
   tern device import keys.csv --application office --profile room-sensor
   tern device import keys.csv --new-only                     does not change existing devices
-FILE is CSV as spreadsheets save it, with column names in the first line:
+  tern device import keys.xlsx --column Secret=app_key       says what a column holds
+FILE is xlsx, or CSV as spreadsheets save it, with column names in the first line:
   dev_eui,join_eui,app_key,name
 or JSON as The Things Stack and ChirpStack export it, or JSON in the form below. It can include the
 activation with its counters, so that devices need not join again:
@@ -100,8 +101,15 @@ activation with its counters, so that devices need not join again:
                \"fCntUp\": 8, \"nFCntDown\": 5, \"rx1Delay\": 1, \"channels\": \"0-2\"},
    \"queue\": [{\"fPort\": 10, \"data\": \"AQI=\", \"confirmed\": true}]}
 All rows are checked before anything is written. For an existing device, only the values in the
-file are changed. Only a global administrator can import sessions. The import never lowers a frame
-counter while its keys are in use.";
+file are changed, and an activated device keeps its session, queue and keys unless an option says
+otherwise. Only a global administrator can import sessions. The import never lowers a frame counter
+while its keys are in use.";
+
+pub(super) const DEVICE_EXPORT: &str = "\
+  tern device export devices.csv                             for a spreadsheet, without secrets
+  tern device export devices.json --keys --sessions          to move the devices to another server
+Without a file, --json chooses JSON. Queued downlinks are not exported. In CSV, an apostrophe stands
+before a text that a spreadsheet would take for a formula; the import takes it off again.";
 
 pub(super) const MQTT_USER_ADD: &str = "\
   tern mqtt-user add dashboard --application office     may read the events of one application

@@ -17,7 +17,7 @@ use super::route::{Form, Route, Shape};
 const INPUT: &str = "Input";
 
 /// The name and the meaning of each query parameter, for the OpenAPI document and the manual.
-pub(super) const QUERY: [(&str, &str); 19] = [
+pub(super) const QUERY: [(&str, &str); 22] = [
     (
         "limit",
         "Most items in the answer; more than 1,000 counts as 1,000. Without it, a list answers \
@@ -40,6 +40,9 @@ pub(super) const QUERY: [(&str, &str); 19] = [
     ("globalOnly", "`true`: only device profiles that belong to no tenant."),
     ("tenantOnly", "`true`: only device profiles that belong to a tenant."),
     ("isAdmin", "`true`: the API keys of global administrators."),
+    ("from", "The first DevEUI of the page: `nextFrom` of the page before."),
+    ("keys", "`true`: with root keys."),
+    ("sessions", "`true`: with sessions, their keys and their counters."),
     ("countOnly", "`true`: only `totalCount`."),
     (
         "after",
@@ -156,6 +159,7 @@ fn in_query(name: &str) -> Value {
         "countOnly" | "globalOnly" | "isAdmin" | "orderByDesc" | "tenantOnly" | "wait" => {
             json!({"type": "boolean"})
         }
+        "keys" | "sessions" => json!({"type": "boolean"}),
         _ => json!({"type": "string"}),
     };
     json!({"name": name, "in": "query", "description": meaning, "schema": schema})

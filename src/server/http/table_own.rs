@@ -4,9 +4,9 @@
 use node::Secret;
 use node::api::Operation as O;
 use node::api::wire::{
-    DeviceImport, DevicesImport, Empty, EventItem, EventPage, Health, ImportReport,
-    MemberEventPage, MqttUser, MqttUserCreated, NewPassword, NodeInfo, UnknownGateway, WatchItem,
-    WatchPage,
+    DeviceImport, DeviceVerdict, DevicesExport, DevicesImport, Empty, EventItem, EventPage,
+    ExportQuery, Health, ImportReport, MemberEventPage, MqttUser, MqttUserCreated, NewPassword,
+    NodeInfo, UnknownGateway, WatchItem, WatchPage,
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
@@ -42,6 +42,7 @@ pub(super) fn own_routes() -> Vec<Route> {
     routes.extend(mqtt_users());
     routes.extend(super::table_mqtt::mqtt_routes());
     routes.extend(operators());
+    routes.push(export());
     routes.extend(node());
     routes.push(backups());
     routes
@@ -211,7 +212,7 @@ fn operators() -> Vec<Route> {
             "/api/v1/devices/import",
             "Import a device from another server, with its activation.",
             Some(schema::<DeviceImport>),
-            schema::<Empty>,
+            schema::<DeviceVerdict>,
             |p| Ok(O::ImportDevice(Box::new(p.whole::<DeviceImport>()?))),
         ),
         route(
@@ -239,6 +240,25 @@ fn operators() -> Vec<Route> {
             |_| Ok(O::Logout),
         ),
     ]
+}
+
+fn export() -> Route {
+    route(
+        Verb::Get,
+        "/api/v1/devices/export",
+        "Up to 1,000 devices in the form that an import takes.",
+        None,
+        schema::<DevicesExport>,
+        |p| {
+            Ok(O::ExportDevices(ExportQuery {
+                application_id: p.text("applicationId"),
+                from: p.text("from"),
+                keys: p.flag("keys")?,
+                sessions: p.flag("sessions")?,
+            }))
+        },
+    )
+    .query(&["applicationId", "from", "keys", "sessions"])
 }
 
 fn node() -> Vec<Route> {

@@ -117,6 +117,7 @@ fn an_import_is_refused_if_its_device_has_changed_since_the_check() {
     let joined = Command::AcceptJoin(Box::new(join(7, 1)));
     for between in [joined, accept(uplink(300)), enqueue(item(1, false, 1))] {
         let mut log = Log::with_session();
+        log.done(Command::ImportDevices(vec![with_keys(change(device(DEVICE)))]));
         let import = guarded(&log);
         log.ask(between.clone());
         assert!(matches!(log.refused(import), Refusal::InUse(_)), "{between:?}");

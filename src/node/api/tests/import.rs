@@ -112,3 +112,95 @@ fn a_device_administrator_brings_in_keys_but_no_sessions() {
     let theirs = json!({"devices": [{"device": {"devEui": EUI, "name": "mine"}}]});
     assert!(world.call(&reader, import(theirs)).is_err());
 }
+
+fn session(dev_addr: &str, f_cnt_up: u32) -> serde_json::Value {
+    json!({"devAddr": dev_addr, "nwkSEncKey": KEY, "appSKey": KEY, "fCntUp": f_cnt_up})
+}
+
+/// Imports the device `EUI` with the given fields and options, and returns its result.
+fn again(
+    world: &mut World,
+    mut fields: serde_json::Value,
+    mut options: serde_json::Value,
+) -> serde_json::Value {
+    fields["device"]["devEui"] = json!(EUI);
+    options["devices"] = json!([fields]);
+    world.ok(import(options))["devices"][0].take()
+}
+
+fn activation(world: &mut World) -> (serde_json::Value, serde_json::Value) {
+    let mut seen = world.ok(Operation::GetActivation(EUI.into()))["deviceActivation"].take();
+    (seen["devAddr"].take(), seen["fCntUp"].take())
+}
+
+#[test]
+fn session_keys_and_queue_of_an_activated_device_are_replaced_only_on_request() {
+    let mut world = network();
+    let live = json!({"deviceKeys": {"nwkKey": KEY}, "session": session("01020304", 8)});
+    again(&mut world, live, json!({}));
+    let sheet = json!({"device": {"defaultName": "SN 1"}, "deviceKeys": {"nwkKey": OTHER_KEY},
+        "session": session("0a0b0c0d", 0), "queue": [{"fPort": 10}]});
+    let before = world.index;
+    let seen = again(&mut world, sheet.clone(), json!({}));
+    assert_eq!(seen["keptFields"], json!(["keys", "session", "queue"]));
+    let mut single = sheet.clone();
+    single["device"]["devEui"] = json!(EUI);
+    let single = Operation::ImportDevice(serde_json::from_value(single).unwrap());
+    assert_eq!(world.ok(single), seen);
+    assert_eq!(world.index, before, "nothing went into the log");
+
+    let seen = again(&mut world, sheet.clone(), json!({"replaceSession": true}));
+    assert_eq!(seen["keptFields"], json!(["keys"]));
+    assert_eq!(activation(&mut world), (json!("0a0b0c0d"), json!(0)));
+    again(&mut world, sheet, json!({"replaceKeys": true}));
+    assert_eq!(world.ok(Operation::GetDeviceKeys(EUI.into()))["deviceKeys"]["nwkKey"], OTHER_KEY);
+}
+
+#[test]
+fn counters_of_the_same_session_move_forward_on_request_and_never_back() {
+    let mut world = network();
+    let at = |f_cnt_up| json!({"session": session("01020304", f_cnt_up)});
+    again(&mut world, at(8), json!({}));
+    assert_eq!(again(&mut world, at(20), json!({}))["keptFields"], json!(["counters"]));
+    for (given, wanted) in [(3, 8), (20, 20)] {
+        again(&mut world, at(given), json!({"replaceSession": true}));
+        assert_eq!(activation(&mut world).1, wanted);
+    }
+}
+
+#[test]
+fn an_activation_that_overtakes_an_import_stays() {
+    let mut world = network();
+    let one = json!({"device": {"devEui": EUI}, "session": session("0a0b0c0d", 0)});
+    let (call, late) = (CallId(1_000), import(json!({"devices": [one]})));
+    let mut proposed = None;
+    world.with(|api, view| {
+        api.handle_call(view, call, &Credentials::Local, late);
+        proposed = api.poll_effect();
+    });
+    let Some(Effect::Propose(proposal)) = proposed else { panic!("{proposed:?}") };
+    again(&mut world, json!({"session": session("01020304", 8)}), json!({}));
+    world.apply(proposal);
+    world.drain();
+    assert_eq!(world.answer(call).unwrap().unwrap_err().http_status(), 409);
+    assert_eq!(activation(&mut world), (json!("01020304"), json!(8)));
+}
+
+#[test]
+fn an_export_has_secrets_only_for_who_asks_and_may_see_them() {
+    let mut world = network();
+    let live = json!({"deviceKeys": {"nwkKey": KEY}, "session": session("01020304", 8)});
+    again(&mut world, live, json!({}));
+    let export = |keys, sessions| {
+        Operation::ExportDevices(wire::ExportQuery { keys, sessions, ..Default::default() })
+    };
+    let reader = world.user("reader@home", wire::UserTenant::default());
+    let plain = json(world.call(&reader, export(false, false))).to_string();
+    assert!(plain.contains(EUI) && !plain.contains(KEY), "{plain}");
+    assert_eq!(world.error(&reader, export(true, false)).http_status(), 403);
+    assert_eq!(world.error(&reader, export(false, true)).http_status(), 403);
+    let all = world.ok(export(true, true))["devices"].take();
+    assert_eq!(all[0]["session"]["fCntUp"], 8);
+    let seen = world.ok(import(json!({"devices": all})));
+    assert_eq!((&seen["unchanged"], &seen["devices"][0]["keptFields"]), (&json!(1), &json!([])));
+}

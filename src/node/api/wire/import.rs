@@ -11,17 +11,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de};
 
 use super::schema::{Time, needs};
-use super::{Device, DeviceKeys, QueueItem, Tags, names};
+use super::{DeviceKeys, QueueItem, Tags, names};
 use crate::tolerant_json;
 
-/// One device to import. The import registers a new device, or changes the registration of an
-/// existing one.
+/// One device to import. If the device already exists, the import updates only the supplied fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 #[schemars(transform = needs("device"))]
 pub struct DeviceImport {
     /// The registration of the device, including `isDisabled` and `skipFcntCheck`.
-    pub device: Device,
+    pub device: GivenDevice,
     /// The root keys of the device. Root keys are needed only if the device must be able to rejoin
     /// (OTAA).
     pub device_keys: Option<DeviceKeys>,
@@ -29,6 +28,11 @@ pub struct DeviceImport {
     pub session: Option<ImportedSession>,
     /// The device's queued downlinks, in the order in which they must be sent.
     pub queue: Vec<ImportedItem>,
+    /// Whether a supplied session and queue replace those that a device already has. Counters of
+    /// the same session only ever move forward.
+    pub replace_session: bool,
+    /// Whether supplied root keys replace those of a device that has been activated.
+    pub replace_keys: bool,
 }
 
 /// A device's LoRaWAN session (address, keys and counters), exported from another network server.
@@ -132,6 +136,11 @@ pub struct DevicesImport {
     pub dry_run: bool,
     /// Whether to import only new devices, and to leave existing devices unchanged.
     pub new_only: bool,
+    /// Whether a supplied session and queue replace those that a device already has. Counters of
+    /// the same session only ever move forward.
+    pub replace_session: bool,
+    /// Whether supplied root keys replace those of a device that has been activated.
+    pub replace_keys: bool,
     /// Default application for new devices that do not specify one.
     pub application_id: String,
     /// Default device profile for new devices that do not specify one.
@@ -148,14 +157,18 @@ pub struct DeviceToImport {
     pub device: GivenDevice,
     /// The root keys of the device.
     pub device_keys: Option<DeviceKeys>,
-    /// The device's current LoRaWAN session. If the device already has the same session on this
-    /// server, its frame counters are left unchanged.
+    /// The device's current LoRaWAN session. A device that has a session here keeps it, unless
+    /// `replaceSession` is set.
     pub session: Option<ImportedSession>,
-    /// Downlinks that replace the contents of the device's queue.
+    /// Downlinks to queue. A device that has a session or downlinks here keeps its queue, unless
+    /// `replaceSession` is set.
     pub queue: Vec<ImportedItem>,
+    /// The device's region or frequency plan, like `EU868` or `US_902_928_FSB_2`. The device is
+    /// refused if its profile has another region.
+    pub region: Option<String>,
 }
 
-/// A device's registration in a bulk import. Only the DevEUI is required.
+/// A device's registration in an import. Only the DevEUI is required.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(transform = needs("devEui"))]
@@ -164,6 +177,8 @@ pub struct GivenDevice {
     pub dev_eui: String,
     /// Human-readable name of the device. For a new device, the name defaults to the DevEUI.
     pub name: Option<String>,
+    /// The name of a new device without `name`, such as a serial number. It renames no device.
+    pub default_name: Option<String>,
     /// Free-form description of the device.
     pub description: Option<String>,
     /// ID or name of the device's application.
@@ -231,6 +246,11 @@ pub struct DeviceVerdict {
     pub action: ImportAction,
     /// The fields that the import changes, if the device already exists.
     pub changes: Vec<DeviceChange>,
+    /// What the device keeps although the import supplies something else: `session`, `counters`,
+    /// `queue` or `keys`. See `replaceSession` and `replaceKeys`.
+    pub kept_fields: Vec<String>,
+    /// Whether the device has neither root keys nor a session after the import.
+    pub is_keyless: bool,
     /// Notes for the caller, for example that a supplied value was ignored.
     pub notes: Vec<String>,
     /// An error message that explains why the device cannot be imported. Empty if there is no
@@ -265,4 +285,27 @@ pub struct DeviceChange {
     pub from: String,
     /// The new value. Empty if the field holds secret keys or is too long to show.
     pub to: String,
+}
+
+/// Selects the devices of an export, and what is exported of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExportQuery {
+    /// ID or name of an application; empty for all that the caller can see.
+    pub application_id: String,
+    /// The DevEUI at which the page begins; empty for the first page.
+    pub from: String,
+    /// Whether to include root keys.
+    pub keys: bool,
+    /// Whether to include sessions, with their keys and counters.
+    pub sessions: bool,
+}
+
+/// One page of exported devices.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DevicesExport {
+    /// The devices in the order of their DevEUIs, in the form that an import takes.
+    pub devices: Vec<DeviceToImport>,
+    /// The value of `from` for the next page; empty on the last page.
+    pub next_from: String,
 }

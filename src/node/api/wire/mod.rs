@@ -44,8 +44,8 @@ pub use gateway::{
     Gateway, GatewayDetails, GatewayListItem, GatewayState, Location, UnknownGateway,
 };
 pub use import::{
-    DeviceChange, DeviceImport, DeviceToImport, DeviceVerdict, DevicesImport, GivenDevice,
-    ImportAction, ImportReport, ImportedItem, ImportedSession,
+    DeviceChange, DeviceImport, DeviceToImport, DeviceVerdict, DevicesExport, DevicesImport,
+    ExportQuery, GivenDevice, ImportAction, ImportReport, ImportedItem, ImportedSession,
 };
 pub use member::{MemberEvent, MemberEventPage, MemberNews};
 pub use node::{DropInfo, Health, Listen, Metric, MetricKind, NodeInfo, NodeState, Sample};

@@ -4,11 +4,12 @@
 //! The import treats every value as text and evaluates no formulas.
 
 use super::file::FileError;
+use super::values::Kind;
 
 /// Longest row of a table, in bytes.
-const ROW_BYTES_MAX: usize = 64 << 10;
+pub(super) const ROW_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of values in one row of a table.
-const VALUES_MAX: usize = 1_000;
+pub(super) const VALUES_MAX: usize = 1_000;
 /// The column separators that the import recognises in CSV files, most common first.
 pub(super) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
@@ -19,6 +20,8 @@ pub(super) struct Record {
     pub(super) line: usize,
     /// The values of the row, without the quotes around them.
     pub(super) values: Vec<String>,
+    /// How a workbook stores each value. Empty for CSV, which has only text.
+    pub(super) kinds: Vec<Kind>,
 }
 
 impl Record {
@@ -91,7 +94,7 @@ impl<'a> Records<'a> {
         }
         values.push(value);
         self.rest = &self.rest[end..];
-        Ok(Some(Record { line, values }))
+        Ok(Some(Record { line, values, kinds: Vec::new() }))
     }
 }
 

@@ -1,28 +1,26 @@
 //! Parses a file that lists devices to import. Each row of the file becomes either a device or an
 //! error that says why the row cannot be imported.
 //!
-//! The parser works only on the file's bytes, and accesses neither the server nor the disk. The
-//! parser reports the names of unknown columns and fields to the user, instead of guessing what
-//! they mean.
+//! The parser works only on the file's bytes, and accesses neither the server nor the disk. It
+//! reports each column that it does not use, and each whose meaning it has guessed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node::api::wire::DeviceToImport;
+use node::api::wire::{DeviceToImport, GivenDevice};
 
-use super::csv::{Records, SEPARATORS};
-use super::names::{Field, field_of};
+use super::columns::{self, Column};
+pub use super::columns::{ColumnChoice, TwoColumns};
+use super::names::{Field, fold};
 use super::record::Record;
 use super::text::text_of;
-use super::{csv, json};
+use super::values::{Kind, looks_like_key, number_error, shown};
+use super::{json, table, workbook};
 
 /// Longest file that can be imported, in bytes.
 pub const FILE_BYTES_MAX: usize = 256 << 20;
 /// Maximum number of devices in one file.
 pub const ROWS_MAX: usize = 1_000_000;
-/// The header must be within this many rows of the top of the file. The header need not be the
-/// first row, because a sheet can begin with a title.
-const TITLE_ROWS_MAX: usize = 20;
-/// Maximum number of unknown column or field names that the import reports to the user.
+/// Maximum number of unknown column or field names, and of notes, that the import reports.
 const LEFT_OUT_MAX: usize = 100;
 
 /// The reason why a whole file cannot be read.
@@ -31,10 +29,23 @@ const LEFT_OUT_MAX: usize = 100;
 pub enum FileError {
     #[error("{bytes} bytes, at most {FILE_BYTES_MAX} are read: split the file")]
     TooLong { bytes: usize },
+    #[error("more than {FILE_BYTES_MAX} bytes: split the file")]
+    LongInput,
     #[error("more than {ROWS_MAX} devices: split the file")]
     ManyRows,
-    #[error("this is a spreadsheet or an archive: save the sheet as CSV and import that")]
+    #[error(
+        "this is an archive, or a spreadsheet that is encrypted or not xlsx: save the sheet as \
+         xlsx or CSV, without a password"
+    )]
     Spreadsheet,
+    #[error("the workbook cannot be read ({why}): save it again, or as CSV")]
+    Workbook { why: String },
+    #[error("the workbook unpacks to too many {what}: save the sheet as CSV, or split it")]
+    LargeWorkbook { what: &'static str },
+    #[error("choose one of the sheets with --sheet NAME: {sheets}")]
+    WhichSheet { sheets: String },
+    #[error("--column: the file has no column `{name}`")]
+    NoSuchColumn { name: String },
     #[error(transparent)]
     Text(#[from] node::reading::TextError),
     #[error("this is no text: byte {at} is 0")]
@@ -43,11 +54,12 @@ pub enum FileError {
     Empty,
     #[error(
         "no column is called DevEUI. The first line names the columns, like \
-         dev_eui,join_eui,app_key,name; it is: {seen}"
+         dev_eui,join_eui,app_key,name; it is: {seen}. If the DevEUIs have another name, say \
+         --column NAME=dev_eui"
     )]
     NoColumns { seen: String },
-    #[error("line {line}: two columns are a {name}: `{first}` and `{second}`. Leave one out")]
-    TwoColumns { line: usize, name: String, first: String, second: String },
+    #[error("line {line}: {two}")]
+    TwoColumns { line: usize, two: TwoColumns },
     #[error(
         "line {line}: more than {bytes_max} bytes in one row{}",
         if *quoted { ": a quote may be missing at its end" } else { "" }
@@ -82,43 +94,76 @@ pub struct Reading {
     pub left_out: BTreeSet<String>,
     /// Remarks for the user about the whole file.
     pub notes: Vec<String>,
-    /// Whether to correct EUIs that appear to have their bytes in reverse order.
-    pub(super) reverse_euis: bool,
+    /// Whether the file has keys, or something that may be keys. A device without one is then
+    /// most likely a mistake.
+    pub has_keys: bool,
+    pub(super) options: ReadOptions,
+    /// The choices of `options` whose column has not been seen yet.
+    unmatched: Vec<ColumnChoice>,
+}
+
+/// What the user has said about a file.
+#[derive(Clone, Debug, Default)]
+pub struct ReadOptions {
+    /// Whether to correct an EUI that starts with a known manufacturer prefix only when its bytes
+    /// are reversed.
+    pub reverse_euis: bool,
+    /// The meaning of single columns.
+    pub columns: Vec<ColumnChoice>,
+    /// The sheet of a workbook.
+    pub sheet: Option<String>,
 }
 
 impl Reading {
     /// Reads the bytes of an import file.
     ///
-    /// * `reverse_euis`: whether to correct the byte order of any EUI that appears to be backwards.
-    ///   An EUI is considered backwards if it does not start with a known manufacturer prefix, but
-    ///   the reversed EUI does.
     /// * Errors: [`FileError`]. An invalid row does not fail the whole file; the row's `device`
     ///   field then holds an `Err`.
-    pub fn of(bytes: &[u8], reverse_euis: bool) -> Result<Self, FileError> {
-        let mut reading = Self { reverse_euis, ..Self::default() };
-        let text = text_of(bytes)?;
-        if text.trim().is_empty() {
-            return Err(FileError::Empty);
+    pub fn of(bytes: &[u8], options: ReadOptions) -> Result<Self, FileError> {
+        let mut reading = Self { unmatched: options.columns.clone(), options, ..Self::default() };
+        if bytes.len() > FILE_BYTES_MAX {
+            return Err(FileError::TooLong { bytes: bytes.len() });
         }
-        if text.trim_start().starts_with(['{', '[']) {
-            json::read(&text, &mut reading)?;
-        } else {
-            reading.table(&text)?;
+        match bytes {
+            [b'P', b'K', 3, 4, ..] => workbook::read(bytes, &mut reading)?,
+            // A compound file: xls, or a workbook with a password.
+            [0xD0, 0xCF, 0x11, 0xE0, ..] => return Err(FileError::Spreadsheet),
+            _ => reading.text(bytes)?,
         }
         if reading.rows.is_empty() {
             return Err(FileError::Empty);
         }
+        if let Some(choice) = reading.unmatched.first() {
+            return Err(FileError::NoSuchColumn { name: shown(&choice.name) });
+        }
         reading.find_twins();
+        reading.find_rounded_euis();
         Ok(reading)
+    }
+
+    fn text(&mut self, bytes: &[u8]) -> Result<(), FileError> {
+        let text = text_of(bytes, self)?;
+        if self.options.sheet.is_some() {
+            self.note("--sheet is not used, because this is no workbook".to_owned());
+        }
+        match text.trim_start().chars().next() {
+            None => Err(FileError::Empty),
+            Some('{' | '[') => json::read(&text, self),
+            Some(_) => table::read_csv(&text, self),
+        }
     }
 
     pub(super) fn add(
         &mut self,
         line: usize,
-        device: Result<DeviceToImport, String>,
+        mut device: Result<DeviceToImport, String>,
     ) -> Result<(), FileError> {
         if self.rows.len() == ROWS_MAX {
             return Err(FileError::ManyRows);
+        }
+        if let Ok(one) = &mut device {
+            self.has_keys |= one.device_keys.is_some() || one.session.is_some();
+            tidy(&mut one.device);
         }
         self.rows.push(Row { line, device });
         Ok(())
@@ -126,93 +171,71 @@ impl Reading {
 
     pub(super) fn left_out(&mut self, name: &str) {
         if self.left_out.len() < LEFT_OUT_MAX {
-            self.left_out.insert(super::values::shown(name));
+            self.left_out.insert(shown(name));
         }
     }
 
-    fn table(&mut self, text: &str) -> Result<(), FileError> {
-        let (mut records, columns) = self.columns(text)?;
-        while let Some(record) = records.next()? {
-            if record.is_empty() {
-                continue;
-            }
-            let device = self.device(&record, &columns);
-            self.add(record.line, device)?;
+    pub(super) fn note(&mut self, note: String) {
+        if self.notes.len() < LEFT_OUT_MAX && !self.notes.contains(&note) {
+            self.notes.push(note);
         }
+    }
+
+    /// Leaves one column for each field, and notes what the user should know about that.
+    pub(super) fn settle(&mut self, columns: &mut [Column]) -> Result<(), TwoColumns> {
+        self.unmatched.retain(|choice| !columns.iter().any(|column| choice.is_for(&column.name)));
+        self.has_keys |= columns.iter().any(|column| match &column.field {
+            Some(field) => field.is_key(),
+            None => fold(&column.name).contains("key"),
+        });
+        columns::settle(columns)?.into_iter().for_each(|note| self.note(note));
         Ok(())
     }
 
-    fn device(&self, row: &csv::Record, columns: &Columns) -> Result<DeviceToImport, String> {
-        if row.values.iter().skip(columns.len()).any(|value| !value.trim().is_empty()) {
-            return Err(format!(
-                "{} values under {} columns: put a value that holds a separator in quotes",
-                row.values.len(),
-                columns.len()
-            ));
-        }
+    /// Builds a device from the values of one row.
+    pub(super) fn device<'a>(
+        &mut self,
+        values: impl Iterator<Item = (&'a Column, &'a str, Kind)>,
+    ) -> Result<DeviceToImport, String> {
         let mut record = Record::default();
-        for ((name, field), value) in columns.iter().zip(&row.values) {
-            if let Some(field) = field {
-                record.set(field, name, value, self.reverse_euis)?;
+        for (Column { name, field, .. }, text, kind) in values {
+            match (field, kind) {
+                (None, _) => self.has_keys = self.has_keys || looks_like_key(text),
+                (Some(Field::Nothing), _) => {}
+                (Some(_), Kind::Error) => {
+                    return Err(format!(
+                        "{}: the cell shows the error {}",
+                        shown(name),
+                        shown(text)
+                    ));
+                }
+                // Even a number of the right length is not the digits that were typed: `26011E03`
+                // becomes 26011000. Only a zero is sure.
+                (Some(field), Kind::Number) if field.is_hexadecimal() => {
+                    if text != "0" {
+                        return Err(number_error(&shown(name), text));
+                    }
+                }
+                (Some(field), _) => record.set(field, name, text, self.options.reverse_euis)?,
             }
         }
         record.finish()
     }
 
-    /// Finds the header row, and detects which separator the table uses.
-    fn columns<'a>(&mut self, text: &'a str) -> Result<(Records<'a>, Columns), FileError> {
-        let mut failed = None;
-        for separator in SEPARATORS {
-            let mut records = Records::new(text, separator);
-            for _ in 0..TITLE_ROWS_MAX {
-                let record = match records.next() {
-                    Ok(Some(record)) => record,
-                    Ok(None) => break,
-                    Err(error) => {
-                        failed = failed.or(Some(error));
-                        break;
-                    }
-                };
-                let column = |name: &String| {
-                    let name = name.trim();
-                    // This loop tries each possible separator. If a column name still contains a
-                    // separator, the line was split on the wrong character, so ignore that column.
-                    let field = field_of(&[name]).filter(|_| !name.contains(SEPARATORS));
-                    (name.to_owned(), field)
-                };
-                let columns: Columns = record.values.iter().map(column).collect();
-                if columns.iter().any(|(_, field)| *field == Some(Field::DevEui)) {
-                    self.check_columns(record.line, &columns)?;
-                    return Ok((records, columns));
-                }
-            }
+    /// A spreadsheet keeps 15 digits of a number, and can save the 16th as a zero. Such an EUI
+    /// cannot be told from a real one, but in a list that has no other kind it is suspect.
+    fn find_rounded_euis(&mut self) {
+        let devices = self.rows.iter().filter_map(|row| row.device.as_ref().ok());
+        let mut numbers = devices
+            .map(|one| &one.device.dev_eui)
+            .filter(|eui| !eui.starts_with('0') && eui.bytes().all(|byte| byte.is_ascii_digit()));
+        let Some(first) = numbers.next().filter(|eui| eui.ends_with('0')) else { return };
+        if numbers.all(|eui| eui.ends_with('0')) {
+            self.note(format!(
+                "DevEUI {first} has no letter and ends in 0, as if a spreadsheet had rounded it: \
+                 compare it with the label"
+            ));
         }
-        let seen = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-        Err(failed.unwrap_or(FileError::NoColumns { seen: super::values::shown(seen) }))
-    }
-
-    fn check_columns(&mut self, line: usize, columns: &Columns) -> Result<(), FileError> {
-        let mut seen: BTreeMap<&Field, &str> = BTreeMap::new();
-        for (name, field) in columns {
-            match field {
-                None if !name.is_empty() => self.left_out(name),
-                // Two columns must not map to the same device field. The ID field and the
-                // description field are exempt from this rule. If several columns hold an ID or a
-                // description, the last non-empty value wins.
-                None | Some(Field::Id | Field::Description | Field::Nothing) => {}
-                Some(field) => {
-                    if let Some(first) = seen.insert(field, name) {
-                        return Err(FileError::TwoColumns {
-                            line,
-                            name: format!("{field:?}"),
-                            first: super::values::shown(first),
-                            second: super::values::shown(name),
-                        });
-                    }
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Finds devices that appear in several rows. If a device appears in several identical rows,
@@ -247,6 +270,13 @@ impl Reading {
     }
 }
 
-/// The columns of a table. Each entry holds the column's name and the device field that the column
-/// maps to, if any.
-type Columns = Vec<(String, Option<Field>)>;
+/// Puts names on one line, and drops placeholders, which would erase what a device has here.
+fn tidy(device: &mut GivenDevice) {
+    for name in [&mut device.name, &mut device.default_name].into_iter().flatten() {
+        if name.contains(['\n', '\r', '\t']) {
+            *name = name.split_whitespace().collect::<Vec<_>>().join(" ");
+        }
+    }
+    device.description.take_if(|text| text.is_empty());
+    device.join_eui.take_if(|eui| eui.bytes().all(|digit| digit == b'0'));
+}

@@ -1,14 +1,16 @@
 //! Parses devices from JSON. The input can be a single object, an array of objects, a list response
 //! from an API, or several concatenated objects.
 
+use std::collections::BTreeSet;
+
 use node::api::wire::DeviceToImport;
 use node::{strict_json, tolerant_json};
 use serde_json::{Map, Value};
 
-use super::file::{FileError, Reading};
-use super::names::{field_of, fold};
-use super::record::Record;
-use super::values::{digits_of, eui};
+use super::columns::Column;
+use super::file::{FileError, ROWS_MAX, Reading};
+use super::names::{Field, fold};
+use super::values::{Kind, digits_of, eui, looks_like_key};
 use crate::http::camel_object;
 
 /// Maximum size of the JSON object for one device or one device list, in bytes.
@@ -20,9 +22,10 @@ const LISTS: [&str; 5] = ["devices", "result", "end_devices", "endDevices", "dat
 /// The import ignores these fields, because they are read-only and the server sets them itself.
 const TOLD: [&str; 5] = ["createdAt", "updatedAt", "lastSeenAt", "deviceStatus", "classEnabled"];
 /// Names of the fields inside the object `device`.
-const REGISTRATION: [&str; 10] = [
+const REGISTRATION: [&str; 11] = [
     "devEui",
     "name",
+    "defaultName",
     "description",
     "applicationId",
     "deviceProfileId",
@@ -35,16 +38,29 @@ const REGISTRATION: [&str; 10] = [
 
 /// Parses every JSON object in the text, and appends each device to the import's list of rows.
 pub(super) fn read(text: &str, reading: &mut Reading) -> Result<(), FileError> {
+    // Counting takes no memory, unlike a million devices that are then refused.
+    let mut count = 0;
+    each_object(text, |_, _| {
+        count += 1;
+        if count > ROWS_MAX { Err(FileError::ManyRows) } else { Ok(()) }
+    })?;
+    each_object(text, |line, object| one(line, object, reading))
+}
+
+fn each_object(
+    text: &str,
+    mut visit: impl FnMut(usize, &str) -> Result<(), FileError>,
+) -> Result<(), FileError> {
     let mut objects = Objects::new(text);
     while let Some((line, object)) = objects.next()? {
         let list = LISTS.iter().find_map(|name| list_in(object, name));
         if let Some((above, list)) = list {
             let mut items = Objects { line: line + above, is_inner: true, ..Objects::new(list) };
             while let Some((line, object)) = items.next()? {
-                one(line, object, reading)?;
+                visit(line, object)?;
             }
         } else {
-            one(line, object, reading)?;
+            visit(line, object)?;
         }
     }
     Ok(())
@@ -94,8 +110,15 @@ fn own(fields: Map<String, Value>, reading: &mut Reading) -> Result<DeviceToImpo
     if let Some(Value::Object(given)) = fields.remove("device") {
         for (name, value) in given {
             match REGISTRATION.iter().find(|known| fold(known) == fold(&name)) {
-                Some(known) => _ = device.insert((*known).to_owned(), value),
-                None => reading.left_out(&format!("device.{name}")),
+                Some(known) => {
+                    if device.insert((*known).to_owned(), value).is_some() {
+                        return Err(format!("device.{known} is given twice"));
+                    }
+                }
+                None => {
+                    reading.has_keys |= value.as_str().is_some_and(looks_like_key);
+                    reading.left_out(&format!("device.{name}"));
+                }
             }
         }
     }
@@ -104,9 +127,9 @@ fn own(fields: Map<String, Value>, reading: &mut Reading) -> Result<DeviceToImpo
         tolerant_json::read(&Value::Object(fields)).map_err(|error| error.to_string())?;
     let device = &mut one.device;
     let text = digits_of(&device.dev_eui).ok_or("no DevEUI is given")?;
-    device.dev_eui = eui("DevEUI", text, reading.reverse_euis)?;
+    device.dev_eui = eui("DevEUI", text, reading.options.reverse_euis)?;
     if let Some(text) = device.join_eui.as_deref().and_then(digits_of) {
-        device.join_eui = Some(eui("JoinEUI", text, reading.reverse_euis)?);
+        device.join_eui = Some(eui("JoinEUI", text, reading.options.reverse_euis)?);
     }
     Ok(one)
 }
@@ -117,14 +140,26 @@ fn foreign(fields: &Map<String, Value>, reading: &mut Reading) -> Result<DeviceT
     for (name, value) in fields {
         collect(&mut vec![name.as_str()], value, &mut leaves);
     }
-    let mut record = Record::default();
-    for (path, text) in leaves {
-        match field_of(&path) {
-            Some(field) => record.set(&field, &path.join("."), &text, reading.reverse_euis)?,
+    let mut columns: Vec<Column> = Vec::new();
+    let mut values: Vec<(String, Kind)> = Vec::new();
+    let mut seen = BTreeSet::new();
+    for (path, text, kind) in leaves {
+        let mut column = Column::of(&path, &reading.options.columns);
+        match &column.field {
             None => reading.left_out(&path[..path.len().min(2)].join(".")),
+            // Exports repeat values, such as the DevEUI in each of their parts.
+            Some(field) if text.is_empty() || !seen.insert((field.clone(), fold(&text))) => {
+                reading.has_keys |= field.is_key();
+                column.field = Some(Field::Nothing);
+            }
+            Some(_) => {}
         }
+        columns.push(column);
+        values.push((text, kind));
     }
-    record.finish()
+    reading.settle(&mut columns).map_err(|two| two.to_string())?;
+    let values = columns.iter().zip(&values);
+    reading.device(values.map(|(column, (text, kind))| (column, text.as_str(), *kind)))
 }
 
 /// Recursively collects the leaf values of a JSON object, meaning every value that is neither an
@@ -132,7 +167,7 @@ fn foreign(fields: &Map<String, Value>, reading: &mut Reading) -> Result<DeviceT
 fn collect<'a>(
     path: &mut Vec<&'a str>,
     value: &'a Value,
-    leaves: &mut Vec<(Vec<&'a str>, String)>,
+    leaves: &mut Vec<(Vec<&'a str>, String, Kind)>,
 ) {
     let text = match value {
         Value::Null => return,
@@ -147,7 +182,7 @@ fn collect<'a>(
         Value::String(text) => text.clone(),
         other @ (Value::Bool(_) | Value::Number(_) | Value::Array(_)) => other.to_string(),
     };
-    leaves.push((path.clone(), text));
+    leaves.push((path.clone(), text, if value.is_number() { Kind::Number } else { Kind::Text }));
 }
 
 /// Iterates over the top-level JSON objects in a text, yielding each object with its line number.

@@ -5,18 +5,27 @@
 //! The devices are sent in batches, one batch per request. Each batch becomes one command in the
 //! Raft log. The batches are small enough that an import does not delay LoRaWAN traffic.
 
+mod columns;
 mod csv;
+pub(super) mod export;
 pub mod file;
 mod json;
 mod names;
+mod placement;
 mod record;
 mod report;
+mod table;
 #[cfg(test)]
 mod tests;
 mod text;
 mod values;
+mod workbook;
+#[cfg(test)]
+mod workbook_tests;
 
+use std::fs::File;
 use std::io::Read;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -26,9 +35,12 @@ use serde_json::json;
 use super::CliError;
 use super::client::Client;
 use super::print::Out;
-use file::{FILE_BYTES_MAX, Reading, Row};
+use file::{ColumnChoice, FILE_BYTES_MAX, FileError, ReadOptions, Reading, Row};
+use placement::Placement;
 use report::{Progress, Report};
 
+/// How often a batch is sent while its devices join during the request.
+const TRIES_MAX: usize = 5;
 /// Maximum number of devices in one request. A request of this size keeps the server busy for a few
 /// milliseconds.
 const PIECE_DEVICES: usize = 128;
@@ -40,20 +52,36 @@ const PATH: &str = "/api/v1/devices/import-many";
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct ImportArgs {
-    /// The CSV or JSON file to import. Use `-` to read from standard input.
+    /// The CSV, xlsx or JSON file to import. Use `-` to read from standard input.
     file: PathBuf,
-    /// The application to use for new devices if the file does not specify one.
+    /// The application for new devices, unless the file names one that exists here.
     #[arg(long)]
     application: Option<String>,
-    /// The device profile to use for new devices if the file does not specify one.
+    /// The device profile for new devices, unless the file names one that exists here.
     #[arg(long)]
     profile: Option<String>,
     /// Show what the import would do, without changing anything.
     #[arg(long)]
     dry_run: bool,
     /// Do not change existing devices.
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["replace_session", "replace_keys"])]
     new_only: bool,
+    /// Let the file replace the session and the queue of a device that has them here.
+    #[arg(long, alias = "replace-sessions")]
+    replace_session: bool,
+    /// Let the file replace the root keys of a device that has been activated here.
+    #[arg(long)]
+    replace_keys: bool,
+    /// Register devices without a key, although the file has keys.
+    #[arg(long)]
+    allow_keyless: bool,
+    /// Say what a column holds, like Secret=app_key or Floor=tag.floor; NAME=none leaves it out.
+    /// This option can be repeated.
+    #[arg(long = "column", value_name = "NAME=FIELD")]
+    columns: Vec<ColumnChoice>,
+    /// The sheet to read, if several sheets of a workbook list devices.
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
     /// Import the valid rows even if other rows are rejected.
     #[arg(long)]
     keep_going: bool,
@@ -66,27 +94,37 @@ pub(super) struct ImportArgs {
 pub(super) fn run(args: &ImportArgs, client: &Client, out: &Out) -> Result<(), CliError> {
     let error = |why: String| CliError::File { path: args.file.clone(), why };
     let bytes = bytes_of(&args.file).map_err(error)?;
-    let reading = Reading::of(&bytes, args.reverse_euis);
-    let mut reading = reading.map_err(|why| error(why.to_string()))?;
+    let (reverse_euis, sheet) = (args.reverse_euis, args.sheet.clone());
+    let options = ReadOptions { reverse_euis, columns: args.columns.clone(), sheet };
+    let mut reading = Reading::of(&bytes, options).map_err(|why| error(why.to_string()))?;
     drop(bytes);
+    let placement = Placement::find(client, args, &mut reading)?;
     let mut body = DevicesImport {
+        dry_run: true,
         new_only: args.new_only,
-        application_id: the_only(client, "applications", args.application.as_ref())?,
-        device_profile_id: the_only(client, "device-profiles", args.profile.as_ref())?,
-        ..DevicesImport::default()
+        replace_session: args.replace_session,
+        replace_keys: args.replace_keys,
+        application_id: placement.application.clone(),
+        device_profile_id: placement.profile.clone(),
+        devices: Vec::new(),
     };
-    let mut report = Report::of(&mut reading);
-    body.dry_run = true;
+    let mut report = Report::of(&mut reading, args.allow_keyless);
     let rows = reading.rows;
-    let mut progress = Progress::new("checked", rows.len());
-    for piece in pieces(&rows) {
-        let verdicts = ask(client, &mut body, &rows, &piece)?.devices;
-        report.add(&piece, verdicts);
-        progress.at(piece.last().copied().unwrap_or_default() + 1);
+    let goes_on = |report: &Report| !args.dry_run && (report.refused() == 0 || args.keep_going);
+    if placement.is_ready() {
+        check(client, &mut body, &rows, &mut report)?;
+    } else {
+        // The server cannot check devices before their application and profile exist.
+        for piece in pieces(&rows) {
+            report.add(&piece, placement.predict(&rows, &piece));
+        }
+        if goes_on(&report) && !report.wanted().is_empty() {
+            placement.make(client)?;
+            check(client, &mut body, &rows, &mut report)?;
+        }
     }
-    drop(progress);
     let refused = report.refused();
-    if args.dry_run || (refused > 0 && !args.keep_going) {
+    if !goes_on(&report) {
         report.show(out)?;
         let why = "nothing was written. Correct these rows, or leave them out with --keep-going";
         return match refused {
@@ -103,6 +141,21 @@ pub(super) fn run(args: &ImportArgs, client: &Client, out: &Out) -> Result<(), C
     if refused > 0 { Err(error(format!("{refused} devices were not imported"))) } else { Ok(()) }
 }
 
+/// Asks the server what the import would do with each row.
+fn check(
+    client: &Client,
+    body: &mut DevicesImport,
+    rows: &[Row],
+    report: &mut Report,
+) -> Result<(), CliError> {
+    let mut progress = Progress::new("checked", rows.len());
+    for piece in pieces(rows) {
+        report.add(&piece, ask(client, body, rows, &piece)?.devices);
+        progress.at(piece.last().copied().unwrap_or_default() + 1);
+    }
+    Ok(())
+}
+
 /// Writes new and changed devices to the server, in several requests.
 ///
 /// * Errors: a message that says how many devices were already imported, and what to do next.
@@ -117,15 +170,17 @@ fn write(
     let mut written = 0;
     report.written(written);
     for piece in pieces_of(rows, wanted.iter().copied()) {
-        if let Err(why) = ask(client, body, rows, &piece) {
-            let line = rows[piece[0]].line;
-            return Err(format!(
-                "{written} of {} devices are written, those before line {line}: {why}. Run the \
-                 same command again: it goes on with the others",
-                wanted.len()
-            ));
-        }
-        written += piece.len();
+        let done = ask(client, body, rows, &piece).map_err(|why| {
+            format!(
+                "{written} of {} devices are written, those before line {}: {why}. Run the same \
+                 command again: it goes on with the others",
+                wanted.len(),
+                rows[piece[0]].line
+            )
+        })?;
+        written += done.devices.iter().filter(|verdict| is_written(verdict.action)).count();
+        // A device that has joined since the dry run keeps more than that had said.
+        report.add_written(&piece, done.devices);
         report.written(written);
         progress.at(written);
     }
@@ -142,8 +197,16 @@ fn ask(
 ) -> Result<ImportReport, CliError> {
     let devices = piece.iter().filter_map(|at| rows[*at].device.as_ref().ok());
     body.devices = devices.cloned().collect();
-    let answer = client.post(PATH, &json!(body));
-    if let Err(CliError::Refused { status: 404 | 405, .. }) = answer {
+    let body = json!(body);
+    let mut answer = client.post(PATH, &body);
+    for _ in 1..TRIES_MAX {
+        let Err(CliError::Refused { status: 409, .. }) = answer else { break };
+        answer = client.post(PATH, &body);
+    }
+    // A server that does not know `replaceSession` would replace sessions unasked.
+    if let Err(CliError::Refused { status, message }) = &answer
+        && (matches!(status, 404 | 405) || message.contains("`replace"))
+    {
         let text = "the server is older than this command: upgrade it first";
         return Err(CliError::Usage(text.into()));
     }
@@ -175,7 +238,9 @@ fn pieces_of(rows: &[Row], wanted: impl Iterator<Item = usize>) -> Vec<Vec<usize
 
 /// Estimates the maximum number of bytes that one device's JSON adds to a request.
 fn size_of_device(device: &DeviceToImport) -> usize {
-    let texts = [&device.device.name, &device.device.description].into_iter().flatten();
+    let given = &device.device;
+    let texts = [&given.name, &given.default_name, &given.description, &device.region];
+    let texts = texts.into_iter().flatten();
     let tags = device.device.tags.iter().chain(&device.device.variables);
     let texts = texts.map(String::len).sum::<usize>();
     let tags = tags.map(|(name, value)| name.len() + value.len() + 6).sum::<usize>();
@@ -183,36 +248,23 @@ fn size_of_device(device: &DeviceToImport) -> usize {
     1_500 + 6 * (texts + tags) + 700 * device.queue.len()
 }
 
-/// Returns the application or device profile that the user specified. If the user did not specify
-/// an application and the server has only one, returns that application's ID. Device profiles get
-/// the same default. Otherwise the function returns an empty string. This is not an error, because
-/// the import file can name an application and a profile for each device.
-fn the_only(client: &Client, list: &str, given: Option<&String>) -> Result<String, CliError> {
-    if let Some(given) = given {
-        return Ok(given.clone());
-    }
-    let answer = client.get(&format!("/api/{list}?limit=2"))?;
-    let items = answer["result"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let only = if let [only] = items { only["id"].as_str() } else { None };
-    Ok(only.unwrap_or_default().to_owned())
-}
-
+/// Reads a file or standard input. The length of a pipe is known only by reading it.
 fn bytes_of(path: &Path) -> Result<Vec<u8>, String> {
     let limit = u64::try_from(FILE_BYTES_MAX).unwrap_or(u64::MAX) + 1;
-    let mut bytes = Vec::new();
-    let read = if path == Path::new("-") {
-        std::io::stdin().lock().take(limit).read_to_end(&mut bytes)
+    let file = if path == Path::new("-") {
+        std::io::stdin().as_fd().try_clone_to_owned().map(File::from)
     } else {
-        let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
-        let length = file.metadata().map_or(0, |about| about.len());
-        if length >= limit {
-            let bytes = usize::try_from(length).unwrap_or(usize::MAX);
-            return Err(file::FileError::TooLong { bytes }.to_string());
-        }
-        file.take(limit).read_to_end(&mut bytes)
+        File::open(path)
     };
-    read.map_err(|error| error.to_string())?;
-    Ok(bytes)
+    let file = file.map_err(|error| error.to_string())?;
+    let length = file.metadata().map_or(0, |about| about.len());
+    if length >= limit {
+        let bytes = usize::try_from(length).unwrap_or(usize::MAX);
+        return Err(FileError::TooLong { bytes }.to_string());
+    }
+    let mut bytes = Vec::new();
+    file.take(limit).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    if bytes.len() > FILE_BYTES_MAX { Err(FileError::LongInput.to_string()) } else { Ok(bytes) }
 }
 
 /// Returns whether the import will create or change the device, according to the dry run.

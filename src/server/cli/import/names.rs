@@ -16,6 +16,7 @@
 //!   repository.
 //! * Device manufacturers supply keys in spreadsheets with the columns `SN`, `DevEUI`, `AppEUI` and
 //!   `AppKey`.
+//! * The names that begin with `session_` are those of `tern device export`.
 
 /// The meaning of a CSV column or JSON field in an import file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,11 +57,141 @@ pub(super) enum Field {
     Rx1DrOffset,
     Rx2Dr,
     Rx2Frequency,
+    SessionVersion,
+    SessionChannels,
+    SessionDr,
+    SessionTxPower,
+    SessionNbTrans,
+    SessionAbp,
+    /// A region or a frequency plan.
+    Region,
     Tag(String),
     Variable(String),
     /// A field that the importer recognises but does not need, such as `createdAt`. The import
     /// ignores the value without a warning to the user.
     Nothing,
+}
+
+impl Field {
+    /// Returns whether values are hexadecimal digits, which do not survive as a number.
+    pub(super) const fn is_hexadecimal(&self) -> bool {
+        self.is_key() || matches!(self, Self::DevEui | Self::JoinEui | Self::DevAddr)
+    }
+
+    /// Returns whether this is a root key or a session key.
+    pub(super) const fn is_key(&self) -> bool {
+        matches!(
+            self,
+            Self::AppKey
+                | Self::NwkKey
+                | Self::AppSKey
+                | Self::NwkSKey
+                | Self::SNwkSIntKey
+                | Self::NwkSEncKey
+        )
+    }
+
+    /// Returns the same field for all the ways to give one value.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only counters come in two forms")]
+    pub(super) fn target(&self) -> Self {
+        match self {
+            Self::LastFCntUp => Self::FCntUp,
+            Self::LastFCntDown => Self::FCntDown,
+            Self::LastAFCntDown => Self::AFCntDown,
+            other => other.clone(),
+        }
+    }
+}
+
+/// Names that are unmistakable, even among other words.
+const DISTINCT: [&str; 18] = [
+    "deveui",
+    "deviceeui",
+    "joineui",
+    "appeui",
+    "applicationeui",
+    "appkey",
+    "applicationkey",
+    "nwkkey",
+    "devaddr",
+    "deviceaddress",
+    "appskey",
+    "appsessionkey",
+    "applicationsessionkey",
+    "nwkskey",
+    "nwksessionkey",
+    "networksessionkey",
+    "frequencyplan",
+    "devicename",
+];
+/// Words that make a column something else than its name suggests, as in `gen_app_key` or
+/// `AppKey (LSB)`.
+const QUALIFIERS: [&str; 20] = [
+    "gen",
+    "mc",
+    "multicast",
+    "pending",
+    "old",
+    "previous",
+    "gateway",
+    "relay",
+    "lsb",
+    "little",
+    "reversed",
+    "encrypted",
+    "wrapped",
+    "kek",
+    "hash",
+    "id",
+    "label",
+    "prefix",
+    "base",
+    "decimal",
+];
+/// A name with more words than this is a sentence.
+const WORDS_MAX: usize = 12;
+
+/// Finds a known name behind a prefix or a suffix, as in `lora_dev_eui` or `Name (optional)`.
+pub(super) fn field_among_words(name: &str) -> Option<Field> {
+    // A text with an EUI or a key in it is data, not the name of a column.
+    if name.split(|letter: char| !letter.is_ascii_hexdigit()).any(|run| run.len() >= 16) {
+        return None;
+    }
+    let words = words_of(name);
+    if words.len() > WORDS_MAX || words.iter().any(|word| QUALIFIERS.contains(&word.as_str())) {
+        return None;
+    }
+    let runs = (1..=words.len()).flat_map(|count| words.windows(count)).map(<[String]>::concat);
+    let mut fields =
+        runs.filter(|run| DISTINCT.contains(&run.as_str())).filter_map(|run| plain(&run));
+    match fields.next() {
+        Some(first) => fields.all(|other| other == first).then_some(first),
+        None => plain(&fold(name.split_once(['(', '['])?.0)),
+    }
+}
+
+/// Splits a name at everything but ASCII letters, and where a capital follows a small letter.
+fn words_of(name: &str) -> Vec<String> {
+    let mut spaced = String::new();
+    let mut follows_small = false;
+    for letter in name.chars() {
+        if follows_small && letter.is_ascii_uppercase() {
+            spaced.push(' ');
+        }
+        spaced.push(if letter.is_ascii_alphabetic() { letter.to_ascii_lowercase() } else { ' ' });
+        follows_small = letter.is_ascii_lowercase();
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}
+
+/// Returns whether a name counts only if the file has no better one for its field, as `Remarks`
+/// beside `Description`, or a device's settings beside the parameters that it uses now.
+pub(super) fn is_second_choice(path: &[&str]) -> bool {
+    path.iter().any(|name| {
+        let name = fold(name);
+        ["comment", "note", "remark", "macsettings"].iter().any(|word| name.starts_with(word))
+            || ["applicationid", "deviceprofileid", "region", "band"].contains(&name.as_str())
+    })
 }
 
 /// Other servers export a device's fields nested inside wrapper objects. This array lists the names
@@ -148,7 +279,7 @@ fn plain(name: &str) -> Option<Field> {
         }
         "isdisabled" | "disabled" => Field::IsDisabled,
         "skipfcntcheck" | "disablefcntcheck" => Field::SkipFcntCheck,
-        "appkey" | "applicationkey" | "appkeyhex" | "otaakey" | "key" => Field::AppKey,
+        "appkey" | "applicationkey" | "appkeyhex" | "otaakey" | "otaakeys" | "key" => Field::AppKey,
         "nwkkey" | "networkkey" => Field::NwkKey,
         "lorawanversion" | "macversion" => Field::MacVersion,
         "devaddr" | "deviceaddress" | "deviceaddr" => Field::DevAddr,
@@ -163,6 +294,17 @@ fn plain(name: &str) -> Option<Field> {
         "afcntdown" => Field::AFCntDown,
         "lastafcntdown" => Field::LastAFCntDown,
         "rx1delay" => Field::Rx1Delay,
+        "rx1droffset" => Field::Rx1DrOffset,
+        "rx2dr" => Field::Rx2Dr,
+        "rx2frequency" => Field::Rx2Frequency,
+        "sessionversion" => Field::SessionVersion,
+        "sessionchannels" => Field::SessionChannels,
+        "sessiondr" => Field::SessionDr,
+        "sessiontxpower" => Field::SessionTxPower,
+        "sessionnbtrans" => Field::SessionNbTrans,
+        "sessionabp" => Field::SessionAbp,
+        "frequencyplan" | "frequencyplanid" | "regionconfigid" | "frequencyband" | "region"
+        | "band" => Field::Region,
         // Other servers export these fields, but an import cannot set them.
         "createdat" | "updatedat" | "lastseenat" | "sessionkeyid" => Field::Nothing,
         _ => return None,
@@ -194,8 +336,27 @@ mod tests {
         ] {
             assert_eq!(field_of(path), Some(field), "{path:?}");
         }
-        for other in [&["frequency_plan_id"][..], &["pending_session", "dev_addr"], &[""], &["."]] {
+        for other in [&["brand_id"][..], &["pending_session", "dev_addr"], &[""], &["."]] {
             assert_eq!(field_of(other), None, "{other:?}");
         }
+    }
+
+    #[test]
+    fn a_name_is_found_among_words_that_leave_its_meaning() {
+        for (name, field) in [
+            ("lora_dev_eui", Field::DevEui),
+            ("loraDevEUI", Field::DevEui),
+            ("Device EUI (16 chars)", Field::DevEui),
+            ("设备DevEUI", Field::DevEui),
+            ("OTAA AppKey [hex]", Field::AppKey),
+            ("ABP AppSKey", Field::AppSKey),
+            ("Name (optional)", Field::Name),
+        ] {
+            assert_eq!(field_among_words(name), Some(field), "{name}");
+        }
+        for other in ["genAppKey", "McAppSKey", "AppKey (LSB)", "Gateway EUI", "DevEUI + AppKey"] {
+            assert_eq!(field_among_words(other), None, "{other}");
+        }
+        assert_eq!(field_among_words("DevEUI 0004000000001234"), None);
     }
 }

@@ -9,7 +9,6 @@ use super::values::{address, digits_of, eui, flag, key, number, shown};
 #[derive(Clone, Default)]
 pub(super) struct Record {
     device: DeviceToImport,
-    id: Option<String>,
     app_key: Option<String>,
     nwk_key: Option<String>,
     version: Option<String>,
@@ -45,8 +44,8 @@ impl Record {
                     digits.map(|text| eui("JoinEUI", text, reverse_euis)).transpose()?;
             }
             Field::Name => device.name = plain(),
-            Field::Id => self.id = plain().or(self.id.take()),
-            Field::Description => device.description = plain().or(device.description.take()),
+            Field::Id => device.default_name = plain(),
+            Field::Description => device.description = plain(),
             Field::Application => device.application_id = plain(),
             Field::Profile => device.device_profile_id = plain(),
             Field::IsDisabled if given => device.is_disabled = Some(flag(name, text)?),
@@ -60,6 +59,7 @@ impl Record {
             Field::AppKey => self.app_key = key_of("AppKey", text)?,
             Field::NwkKey => self.nwk_key = key_of("NwkKey", text)?,
             Field::MacVersion => self.version = plain(),
+            Field::Region => self.device.region = plain(),
             _ if given => self.set_session(field, name, text)?,
             _ => {}
         }
@@ -99,6 +99,12 @@ impl Record {
             Field::Rx1DrOffset => session.rx1_dr_offset = Some(up_to_15(name, text)?),
             Field::Rx2Dr => session.rx2_dr = Some(up_to_15(name, text)?),
             Field::Rx2Frequency => session.rx2_frequency = Some(number(name, text)?),
+            Field::SessionVersion => text.trim().clone_into(&mut session.mac_version),
+            Field::SessionChannels => text.trim().clone_into(&mut session.channels),
+            Field::SessionDr => session.dr = up_to_15(name, text)?,
+            Field::SessionTxPower => session.tx_power = up_to_15(name, text)?,
+            Field::SessionNbTrans => session.nb_trans = up_to_15(name, text)?,
+            Field::SessionAbp => session.abp = Some(flag(name, text)?),
             _ => {}
         }
         Ok(())
@@ -112,8 +118,6 @@ impl Record {
         if self.device.device.dev_eui.bytes().all(|digit| digit == b'0') {
             return Err("the DevEUI consists of zeros: take the one on the device's label".into());
         }
-        let device = &mut self.device.device;
-        device.name = device.name.take().or(self.id.take());
         self.device.device_keys = self.root_keys()?;
         let session = &self.session;
         let network = [&session.f_nwk_s_int_key, &session.nwk_s_enc_key, &session.s_nwk_s_int_key];
@@ -166,8 +170,7 @@ impl Record {
     }
 }
 
-/// Parses a number from 0 to 15. The RX1 delay (in seconds), the RX1 data rate offset and the RX2
-/// data rate must each fit in four bits.
+/// Parses a number from 0 to 15, as MAC commands have four bits for a delay, data rate or power.
 fn up_to_15(name: &str, text: &str) -> Result<u8, String> {
     let value = u8::try_from(number(name, text)?).ok().filter(|value| *value <= 15);
     value.ok_or_else(|| format!("{name} `{}` is not within 0 to 15", shown(text)))

@@ -19,6 +19,15 @@ const SHOWN_MAX: usize = 50;
 /// `--application` sets the application for devices that have none in the import file.
 const MISSING: [(&str, &str); 2] =
     [("say which application", "--application"), ("say which device profile", "--profile")];
+/// Pairs of the beginning of a server error message and what to do about it.
+const REMEDIES: [(&str, &str); 3] = [
+    ("there is no application", "make it, or choose another with --application NAME"),
+    ("there is no device profile", "make it, or choose another with --profile NAME"),
+    ("region:", "choose a profile of that region with --profile NAME"),
+];
+/// The reason for a new device without a key in a file that has keys.
+const KEYLESS: &str = "no key is given, so it could neither join nor send. If the keys are in a \
+    column that is not used, say --column NAME=app_key. --allow-keyless registers it without";
 /// Shortest time between two updates of the progress line.
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 
@@ -36,11 +45,13 @@ pub(super) struct Report {
     /// Number of devices that the command has imported, or `None` if the import stopped after the
     /// dry run.
     written: Option<usize>,
+    /// Whether a new device without a key is refused.
+    needs_keys: bool,
 }
 
 impl Report {
     /// Creates the initial report from the parsed file, before any rows are sent to the server.
-    pub(super) fn of(reading: &mut Reading) -> Self {
+    pub(super) fn of(reading: &mut Reading, allow_keyless: bool) -> Self {
         let lines = reading.rows.iter().map(|row| {
             let verdict = match &row.device {
                 Ok(device) => {
@@ -60,6 +71,7 @@ impl Report {
             left_out: core::mem::take(&mut reading.left_out).into_iter().collect(),
             notes: core::mem::take(&mut reading.notes),
             written: None,
+            needs_keys: reading.has_keys && !allow_keyless,
         }
     }
 
@@ -72,6 +84,21 @@ impl Report {
                     verdict.error = format!("{missing} it belongs to: {option} NAME");
                 }
             }
+            if let Some((_, how)) = REMEDIES.iter().find(|(why, _)| verdict.error.starts_with(why))
+            {
+                verdict.error = format!("{}: {how}", verdict.error);
+            }
+            if self.needs_keys && verdict.is_keyless && verdict.action == ImportAction::Created {
+                (verdict.action, verdict.error) = (ImportAction::Refused, KEYLESS.to_owned());
+                verdict.notes.clear();
+            }
+            self.lines[*at].verdict = verdict;
+        }
+    }
+
+    /// Replaces the results of the dry run for one batch with what the server has done.
+    pub(super) fn add_written(&mut self, piece: &[usize], verdicts: Vec<DeviceVerdict>) {
+        for (at, verdict) in piece.iter().zip(verdicts) {
             self.lines[*at].verdict = verdict;
         }
     }
@@ -94,7 +121,11 @@ impl Report {
     }
 
     fn count(&self, action: ImportAction) -> usize {
-        self.lines.iter().filter(|line| line.verdict.action == action).count()
+        self.count_if(|verdict| verdict.action == action)
+    }
+
+    fn count_if(&self, wanted: impl Fn(&DeviceVerdict) -> bool) -> usize {
+        self.lines.iter().filter(|line| wanted(&line.verdict)).count()
     }
 
     /// Prints the report as text or as JSON.
@@ -109,8 +140,11 @@ impl Report {
             out.line(&format!("not used: {}", self.left_out.join(", ")))?;
         }
         self.show_notes(out)?;
-        self.show_lines(out, ImportAction::Refused, |verdict| clean(&verdict.error))?;
-        self.show_lines(out, ImportAction::Changed, changes)?;
+        let is = |action| move |verdict: &DeviceVerdict| verdict.action == action;
+        self.show_lines(out, is(ImportAction::Refused), |verdict| clean(&verdict.error))?;
+        self.show_lines(out, is(ImportAction::Changed), changes)?;
+        self.show_lines(out, is_left_keyless, |_| "has no key".to_owned())?;
+        self.show_lines(out, has_kept, kept)?;
         out.line(&self.summary())
     }
 
@@ -130,10 +164,10 @@ impl Report {
     fn show_lines(
         &self,
         out: &Out,
-        action: ImportAction,
+        wanted: impl Fn(&DeviceVerdict) -> bool,
         text: impl Fn(&DeviceVerdict) -> String,
     ) -> Result<(), CliError> {
-        let lines = self.lines.iter().filter(|line| line.verdict.action == action);
+        let lines = self.lines.iter().filter(|line| wanted(&line.verdict));
         for Line { line, verdict } in lines.clone().take(SHOWN_MAX) {
             let eui = if verdict.dev_eui.is_empty() { "-" } else { &verdict.dev_eui };
             out.line(&format!("line {line}  {}  {}", clean(eui), text(verdict)))?;
@@ -148,7 +182,15 @@ impl Report {
         let count = |action| self.count(action);
         let (created, changed) = (count(ImportAction::Created), count(ImportAction::Changed));
         let here = count(ImportAction::Unchanged) + count(ImportAction::Kept);
-        let rest = format!("{here} left as they are");
+        let mut rest = format!("{here} left as they are");
+        for (count, what) in [
+            (self.count_if(has_kept), "keep what the file would replace"),
+            (self.count_if(is_left_keyless), "without a key"),
+        ] {
+            if count > 0 {
+                rest += &format!(", {count} {what}");
+            }
+        }
         let Some(imported) = self.written else {
             let refused = self.refused();
             return format!(
@@ -178,11 +220,28 @@ impl Report {
             "unchanged": count(ImportAction::Unchanged),
             "kept": count(ImportAction::Kept),
             "refused": self.refused(),
+            "keyless": self.count_if(is_left_keyless),
             "notUsed": self.left_out,
             "notes": self.notes,
             "rows": rows.collect::<Vec<_>>(),
         })
     }
+}
+
+fn is_left_keyless(verdict: &DeviceVerdict) -> bool {
+    verdict.is_keyless && verdict.action != ImportAction::Refused
+}
+
+const fn has_kept(verdict: &DeviceVerdict) -> bool {
+    !verdict.kept_fields.is_empty()
+}
+
+fn kept(verdict: &DeviceVerdict) -> String {
+    let option = |field| if field == "keys" { "--replace-keys" } else { "--replace-session" };
+    let fields = verdict.kept_fields.iter();
+    let fields =
+        fields.map(|field| format!("{field} ({} takes the file's)", option(field.as_str())));
+    format!("kept its {}", fields.collect::<Vec<_>>().join(", "))
 }
 
 fn changes(verdict: &DeviceVerdict) -> String {

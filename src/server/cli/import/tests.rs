@@ -1,16 +1,34 @@
 //! Tests for the device import. The test inputs imitate real files from network servers, scripts,
 //! device manufacturers and spreadsheets. Some test inputs are malicious.
 
-use node::api::wire::{DeviceKeys, ImportedSession};
+use node::api::wire::{DeviceKeys, DeviceToImport, ImportedSession};
 use serde_json::json;
 
-use super::file::{FileError, Reading};
+use super::export;
+use super::file::{FileError, ROWS_MAX, ReadOptions, Reading};
 
 const EUI: &str = "70b3d57ed0001234";
 const KEY: &str = "00112233445566778899aabbccddeeff";
 
 fn read(text: impl AsRef<[u8]>) -> Reading {
-    Reading::of(text.as_ref(), false).unwrap()
+    Reading::of(text.as_ref(), ReadOptions::default()).unwrap()
+}
+
+fn read_with(text: impl AsRef<[u8]>, columns: &[&str]) -> Result<Reading, FileError> {
+    let columns = columns.iter().map(|choice| choice.parse().unwrap()).collect();
+    Reading::of(text.as_ref(), ReadOptions { columns, ..ReadOptions::default() })
+}
+
+/// Returns why a file, or else its first row, is refused.
+fn refusal(text: impl AsRef<[u8]>, columns: &[&str]) -> String {
+    match read_with(text, columns) {
+        Ok(mut reading) => reading.rows.remove(0).device.unwrap_err(),
+        Err(error) => error.to_string(),
+    }
+}
+
+fn first(reading: &Reading) -> &DeviceToImport {
+    reading.rows[0].device.as_ref().unwrap()
 }
 
 /// Returns the DevEUI, the name and the key of the only device in a file.
@@ -19,7 +37,7 @@ fn only(text: impl AsRef<[u8]>) -> (String, Option<String>, String) {
     assert_eq!(reading.rows.len(), 1, "{:?}", reading.rows);
     let device = reading.rows.remove(0).device.unwrap();
     let key = device.device_keys.map(|keys| keys.nwk_key).unwrap_or_default();
-    (device.device.dev_eui, device.device.name, key)
+    (device.device.dev_eui, device.device.name.or(device.device.default_name), key)
 }
 
 fn session(text: &str) -> ImportedSession {
@@ -36,6 +54,7 @@ fn one_device_is_the_same_in_every_kind_of_file() {
         // lines before the table: a `sep=;` line that declares the separator, and a title.
         format!("sep=;\r\nKeys;;\r\n\r\nName;Device EUI;AppKey\r\nroom 5;{EUI};{upper}\r\n"),
         format!("\"APP KEY\"\t\"DevEUI\"\t\"Name\"\r{upper}\t70-B3-D5-7E-D0-00-12-34\troom 5\r"),
+        format!("DevEUI list\nlora_dev_eui;OTAA AppKey (hex);Name\n{EUI};{KEY};\"room\r\n5\"\n"),
         // A table of keys in the format that device manufacturers supply.
         format!("SN,Name,DevEUI,AppEUI,AppKey\n6468,room 5,=\"{EUI}\",n/a,{KEY}\n"),
         format!(
@@ -85,14 +104,19 @@ fn the_bytes_of_a_file_are_read_as_its_program_saved_them() {
         [b"\xFF\xFE", &little[..]].concat(),
         [b"\xFE\xFF", &wide(u16::to_be_bytes)[..]].concat(),
         little,
+        latin,
     ];
     for file in files {
         assert_eq!(only(&file).1.as_deref(), Some("Büro"), "{file:?}");
     }
-    // Text in a legacy code page is rejected, because the same byte can mean different characters
-    // in different code pages.
-    let why = Reading::of(&latin, false).unwrap_err().to_string();
-    assert!(why.contains("save the text as UTF-8"), "{why}");
+    let named = |name: &[u8]| [format!("dev_eui,name\n{EUI},").as_bytes(), name].concat();
+    assert_eq!(only(named(b"\x84Gr\xF6\xDFe\x93 \x80")).1.as_deref(), Some("„Größe“ €"));
+    assert!(read(named(b"B\xFCro")).notes[0].contains("Windows-1252. If `Büro` looks wrong"));
+    // Cyrillic in Windows-1251, a mixture with UTF-8, and the code page of DOS.
+    for other in [&b"\xCA\xF3\xF5\xED\xFF"[..], b"B\xC3\xBCro S\xFCd", b"B\x81ro"] {
+        let why = refusal(named(other), &[]);
+        assert!(why.contains("save the text as UTF-8"), "{why}");
+    }
 }
 
 #[test]
@@ -195,13 +219,14 @@ fn a_misspelt_counter_of_an_activation_is_not_lost() {
 fn hostile_files_are_refused_or_stay_text() {
     let formula = only(format!("dev_eui,name\n{EUI},=cmd|' /C calc'!A0\n"));
     assert_eq!(formula.1.as_deref(), Some("=cmd|' /C calc'!A0"));
-    let error = |bytes: &[u8]| Reading::of(bytes, false).unwrap_err();
+    let error = |bytes: &[u8]| Reading::of(bytes, ReadOptions::default()).unwrap_err();
     let long = [b"dev_eui,name\n".to_vec(), vec![b'x'; 1 << 20]].concat();
     assert!(matches!(error(&long), FileError::LongRow { line: 2, .. }));
     let quote = [b"dev_eui,name\n1,\"".to_vec(), vec![b'\n'; 1 << 20]].concat();
     assert!(matches!(error(&quote), FileError::LongRow { quoted: true, .. }));
     assert!(matches!(error(b"dev_eui\n70b3\0d57e"), FileError::Binary { at: 12 }));
-    assert_eq!(error(b"PK\x03\x04.."), FileError::Spreadsheet);
+    assert!(matches!(error(b"PK\x03\x04.."), FileError::Workbook { .. }));
+    assert_eq!(error(b"\xD0\xCF\x11\xE0.."), FileError::Spreadsheet);
     assert_eq!(error(b"\xEF\xBB\xBF \r\n"), FileError::Empty);
     assert_eq!(error(b"dev_eui\n"), FileError::Empty);
     assert_eq!(error(b"[]"), FileError::Empty);
@@ -211,4 +236,99 @@ fn hostile_files_are_refused_or_stay_text() {
     assert_eq!(error(b"{}\nx"), FileError::NotJson { line: 2 });
     let deep = format!("{{\"a\":{}1{}}}", "[".repeat(100_000), "]".repeat(100_000));
     assert!(read(deep).rows[0].device.is_err());
+}
+
+#[test]
+fn of_two_columns_for_one_field_none_is_dropped_in_silence() {
+    let table = format!("dev_eui,Description,Notes\n{EUI},by the door,tested\n");
+    let object = json!({"dev_eui": EUI, "Description": "by the door", "Notes": "tested"});
+    for file in [table, object.to_string()] {
+        let reading = read(&file);
+        assert_eq!(first(&reading).device.description.as_deref(), Some("by the door"));
+        assert_eq!(
+            reading.notes,
+            ["`Notes` is not used, because `Description` is the Description"]
+        );
+    }
+    let other = "ff".repeat(16);
+    let table = format!("dev_eui,app_key,Key\n{EUI},{KEY},{other}\n");
+    let object = json!({"dev_eui": EUI, "app_key": KEY, "Key": other});
+    for file in [table, object.to_string()] {
+        assert!(refusal(&file, &[]).contains("are both the AppKey"), "{file}");
+        for choice in ["Key=none", "app_key=app_key"] {
+            let reading = read_with(&file, &[choice]).unwrap();
+            assert_eq!(first(&reading).device_keys.as_ref().unwrap().nwk_key, KEY);
+        }
+    }
+    assert!(refusal("dev_eui,f_cnt_up,last_f_cnt_up\n", &[]).contains("are both the FCntUp"));
+}
+
+#[test]
+fn the_user_says_what_a_column_holds() {
+    let file = format!("Unit,Secret,Floor\n{EUI},{KEY},2\n");
+    assert!(refusal(&file, &[]).contains("--column NAME=dev_eui"));
+    let partly = read_with(&file, &["unit=dev_eui"]).unwrap();
+    assert!(partly.has_keys && first(&partly).device_keys.is_none());
+    let reading = read_with(&file, &["Unit=DevEUI", "Secret=app_key", "Floor=tag.floor"]).unwrap();
+    assert_eq!(first(&reading).device_keys.as_ref().unwrap().nwk_key, KEY);
+    assert_eq!(first(&reading).device.tags["floor"], "2");
+    assert!(refusal(&file, &["Unit=dev_eui", "Secert=app_key"]).contains("no column `Secert`"));
+    assert!("Secret=password".parse::<super::ColumnChoice>().is_err());
+}
+
+#[test]
+fn placeholders_and_serial_numbers_are_no_new_values() {
+    let reading = read(format!("SN,DevEUI,AppEUI\n6468,{EUI},0000000000000000\n"));
+    let device = &first(&reading).device;
+    assert_eq!((&device.name, &device.join_eui), (&None, &None));
+    assert_eq!(device.default_name.as_deref(), Some("6468"));
+    let reading = read(json!({"device": {"devEui": EUI, "description": ""}}).to_string());
+    assert_eq!(first(&reading).device.description, None);
+}
+
+#[test]
+fn an_eui_that_was_a_number_is_not_taken_on_trust() {
+    assert!(refusal(r#"{"dev_eui": 1234567890123456}"#, &[]).contains("into the number"));
+    assert!(read("dev_eui\n1234567890123450\n").notes[0].contains("as if a spreadsheet"));
+    assert!(read("dev_eui\n1234567890123450\n1234567890123451\n").notes.is_empty());
+}
+
+#[test]
+fn too_many_devices_are_refused_by_their_count() {
+    let file = format!("dev_eui\n{}", "1\n".repeat(ROWS_MAX + 1));
+    let mut reading = Reading::default();
+    assert_eq!(super::table::read_csv(&file, &mut reading), Err(FileError::ManyRows));
+    assert!(reading.rows.is_empty(), "no memory was spent on them");
+}
+
+#[test]
+fn an_export_is_read_as_it_was_and_holds_no_formula() {
+    let other = "12".repeat(16);
+    for text in ["=1+1", "+49 30", "-5", "@home", "'=x", "'tis", "a;=b", "a \"b\", c", "東京"] {
+        let one: DeviceToImport = serde_json::from_value(json!({
+            "device": {"devEui": "1234567890123e45", "joinEui": EUI, "name": text,
+                "description": format!("{text}\nmore"), "applicationId": text,
+                "deviceProfileId": "p", "isDisabled": true, "skipFcntCheck": false,
+                "tags": {"a.b, c": text, "key": "1"}, "variables": {"v": text}},
+            "deviceKeys": {"nwkKey": KEY, "appKey": other},
+            "session": {"devAddr": "26011e03", "macVersion": "LORAWAN_1_0_3", "appSKey": other,
+                "nwkSEncKey": KEY, "sNwkSIntKey": KEY, "fNwkSIntKey": KEY, "fCntUp": 8,
+                "nFCntDown": 5, "aFCntDown": 4, "rx1Delay": 5, "rx1DrOffset": 1, "rx2Dr": 8,
+                "rx2Frequency": 923_300_000, "channels": "8-15+65", "dr": 3, "txPower": 2,
+                "nbTrans": 1, "abp": false},
+            "region": "US915"}))
+        .unwrap();
+        let file = export::csv(std::slice::from_ref(&one), true, true).unwrap();
+        let reading = read(&file);
+        assert_eq!(first(&reading), &one, "{file}");
+        assert!(reading.left_out.is_empty() && reading.notes.is_empty(), "{reading:?}");
+        let mut records = super::csv::Records::new(&file, ',');
+        while let Some(row) = records.next().unwrap() {
+            assert!(
+                !row.values.iter().any(|cell| cell.starts_with(['=', '+', '-', '@'])),
+                "{file}"
+            );
+        }
+        assert!(file.contains("12-34-56-78-90-12-3e-45") && file.contains("26-01-1e-03"), "{file}");
+    }
 }

@@ -2,27 +2,46 @@
 
 use std::borrow::Cow;
 
-use node::reading;
+use node::reading::{self, TextError};
 
-use super::file::{FILE_BYTES_MAX, FileError};
+use super::file::{FileError, Reading};
+use super::values::shown;
 
-/// Decodes the bytes of a file. See the [`reading::text`] function for the supported text
-/// encodings.
-///
-/// * Errors: the file cannot be decoded, for example because it uses a legacy code page. Legacy
-///   code pages are rejected because they cannot be detected reliably, and a wrong guess would
-///   garble device names.
-pub(super) fn text_of(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
-    if bytes.len() > FILE_BYTES_MAX {
-        return Err(FileError::TooLong { bytes: bytes.len() });
-    }
-    // A ZIP file (XLSX, ODS) or an XLS file begins with these bytes.
-    if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(&[0xD0, 0xCF, 0x11, 0xE0]) {
-        return Err(FileError::Spreadsheet);
-    }
-    let text = reading::text(bytes)?;
+/// A longer run of bytes beyond ASCII is a word of another script, not a few accented letters.
+const ACCENTS_MAX: usize = 3;
+
+/// Decodes the bytes of a file: UTF-8, UTF-16, or Windows-1252, in which Excel saves CSV in Western
+/// Europe and America. A file does not name its code page, so the user is shown a sample.
+pub(super) fn text_of<'a>(
+    bytes: &'a [u8],
+    reading: &mut Reading,
+) -> Result<Cow<'a, str>, FileError> {
+    let text = match reading::text(bytes) {
+        Err(error @ TextError::Encoding(_)) => {
+            let text = western(bytes).ok_or(error)?;
+            let mut words = text.split(|letter: char| letter.is_ascii() && !letter.is_alphabetic());
+            let sample = shown(words.find(|word| !word.is_ascii()).unwrap_or_default());
+            reading.note(format!(
+                "the file is not UTF-8 and is read as Windows-1252. If `{sample}` looks wrong, \
+                 save it as UTF-8"
+            ));
+            text
+        }
+        other => other?,
+    };
     match text.find('\0') {
         Some(at) => Err(FileError::Binary { at }),
         None => Ok(text),
     }
+}
+
+/// Decodes Windows-1252, unless the bytes look like damaged UTF-8 or like another code page.
+fn western(bytes: &[u8]) -> Option<Cow<'_, str>> {
+    let has_utf8 = bytes.utf8_chunks().any(|chunk| !chunk.valid().is_ascii());
+    if has_utf8 || bytes.split(u8::is_ascii).any(|run| run.len() > ACCENTS_MAX) {
+        return None;
+    }
+    let (text, _) = encoding_rs::WINDOWS_1252.decode_without_bom_handling(bytes);
+    // The five bytes that the code page leaves undefined are decoded as control characters.
+    (!text.contains(|letter: char| letter.is_control() && !letter.is_ascii())).then_some(text)
 }

@@ -37,14 +37,55 @@ const MAKERS: [[u8; 3]; 23] = [
 /// An error message quotes at most this many characters of a value.
 const SHOWN_MAX: usize = 40;
 
-/// Prepares a value for an error message: shortens it, and replaces control characters.
+/// A spreadsheet takes a cell that begins with one of these for a formula.
+const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
+
+/// How a workbook or a JSON file stores a value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Kind {
+    #[default]
+    Text,
+    /// A number or a date.
+    Number,
+    /// The result of a formula that failed, such as `#REF!`.
+    Error,
+}
+
+/// Prepares a value for an error message: shortens it, and escapes control characters.
 pub(super) fn shown(text: &str) -> String {
-    let clean = |letter: char| if letter.is_control() { '\u{FFFD}' } else { letter };
-    let mut shown: String = text.trim().chars().take(SHOWN_MAX).map(clean).collect();
-    if text.trim().chars().nth(SHOWN_MAX).is_some() {
+    let start: String = text.trim().chars().take(SHOWN_MAX + 1).collect();
+    let escaped = crate::terminal::escape(&start);
+    let mut shown: String = escaped.chars().take(SHOWN_MAX).collect();
+    if shown.len() < escaped.len() {
         shown.push_str("..");
     }
     shown
+}
+
+/// Returns whether a CSV cell needs an apostrophe in front to stay text in a spreadsheet. So does
+/// a text that only looks marked, because the import takes one apostrophe off.
+pub(super) fn needs_text_mark(text: &str) -> bool {
+    text.trim_start_matches('\'').trim_start().starts_with(FORMULA_STARTS)
+}
+
+/// Removes the apostrophe that an export has put in front of a cell.
+pub(super) fn without_text_mark(text: &str) -> &str {
+    text.strip_prefix('\'').filter(|rest| needs_text_mark(rest)).unwrap_or(text)
+}
+
+/// Returns whether a value has the form of a key, and not that of a UUID.
+pub(super) fn looks_like_key(text: &str) -> bool {
+    let text = text.trim();
+    text.len() >= 32 && text.matches('-').count() != 4 && text.parse::<Key>().is_ok()
+}
+
+/// Returns the message for hexadecimal digits that were stored as a number.
+pub(super) fn number_error(name: &str, text: &str) -> String {
+    format!(
+        "{name}: a spreadsheet has turned it into the number {}, and digits are lost. Format the \
+         column as text, paste the {name}s again from the maker's list, and save again",
+        shown(text)
+    )
 }
 
 /// Returns the hexadecimal digits in a table cell; `None` if the cell is empty.
@@ -54,7 +95,7 @@ pub(super) fn shown(text: &str) -> String {
 pub(super) fn digits_of(text: &str) -> Option<&str> {
     let text = text.trim();
     let inner = text.strip_prefix("=\"").and_then(|text| text.strip_suffix('"'));
-    let text = inner.unwrap_or(text);
+    let text = inner.or(text.strip_prefix('\'')).unwrap_or(text);
     let is_none = ["n/a", "na", "none", "null"].iter().any(|word| text.eq_ignore_ascii_case(word));
     (!is_none && text.contains(char::is_alphanumeric)).then_some(text)
 }
@@ -109,6 +150,15 @@ pub(super) fn address(text: &str) -> Result<String, String> {
 /// to a floating-point number.
 fn not_a_number(name: &str, text: &str) -> Result<(), String> {
     let text = text.trim();
+    // Without its point, `123456789012345.0` would pass for 16 digits.
+    let is_decimal =
+        |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    if text
+        .split_once(['.', ','])
+        .is_some_and(|(whole, zeros)| is_decimal(whole) && matches!(zeros, "0" | "00"))
+    {
+        return Err(number_error(name, text));
+    }
     let Some((head, power)) = text.rsplit_once(['E', 'e']) else { return Ok(()) };
     let signed = power.strip_prefix(['+', '-']);
     let power = signed.unwrap_or(power);
@@ -122,11 +172,7 @@ fn not_a_number(name: &str, text: &str) -> Result<(), String> {
     if !(is_power && is_head && is_digits && (signed.is_some() || has_point)) {
         return Ok(());
     }
-    Err(format!(
-        "{name}: a spreadsheet has turned it into the number {}, and digits are lost. Format the \
-         column as text, paste the {name}s again from the maker's list, and save again",
-        shown(text)
-    ))
+    Err(number_error(name, text))
 }
 
 /// Checks whether a spreadsheet might have stripped leading zeros from `text`. If so, returns a
@@ -145,6 +191,10 @@ fn lost_zeros(text: &str, wanted: usize) -> String {
 /// as 5.
 pub(super) fn number(name: &str, text: &str) -> Result<u32, String> {
     let digits = text.trim().rsplit('_').next().unwrap_or_default();
+    // In many countries `20.000` is twenty thousand.
+    if digits.rsplit_once('.').is_some_and(|(_, group)| group.len() == 3) {
+        return Err(format!("{name} `{}`: write it without a point", shown(text)));
+    }
     let number = reading::whole(digits).and_then(|number| number.try_into().ok());
     number.ok_or_else(|| format!("{name} `{}` is not a whole number from 0 on", shown(text)))
 }
@@ -166,7 +216,9 @@ mod tests {
 
     #[test]
     fn what_a_spreadsheet_made_of_an_eui_is_named() {
-        for number in ["7.0B3D5E+15", "1,23457E+15", "7E+15", "1.23457E15", " 4.12E+14 "] {
+        for number in
+            ["7.0B3D5E+15", "1,23457E+15", "7E+15", "1.23457E15", " 4.12E+14 ", "123456789012345.0"]
+        {
             let why = eui("DevEUI", number, false).unwrap_err();
             assert!(why.contains("a spreadsheet has turned it into the number"), "{why}");
         }
@@ -203,6 +255,7 @@ mod tests {
     fn numbers_and_flags_are_read_in_words() {
         assert_eq!(number("x", "RX_DELAY_5"), Ok(5));
         assert_eq!(number("x", " 12.0 "), Ok(12));
+        assert!(number("x", "20.000").is_err());
         assert!(number("x", "-1").is_err() && number("x", "4294967296").is_err());
         assert_eq!((flag("x", "TRUE"), flag("x", "no")), (Ok(true), Ok(false)));
         assert!(flag("x", "maybe").is_err());

@@ -156,15 +156,14 @@ fn import_of(
     let keys = case.provision.keys.iter().find(|keys| keys.dev_eui == device.dev_eui);
     let skips = session.is_some_and(|session| session.skip_f_cnt_check);
     Ok(DeviceImport {
-        device: wire::Device {
+        device: wire::GivenDevice {
             dev_eui: device.dev_eui.clone(),
-            name: device.dev_eui.clone(),
-            application_id: application.to_owned(),
-            device_profile_id: profile.to_owned(),
-            is_disabled: device.is_disabled,
-            skip_fcnt_check: device.skip_fcnt_check || skips,
-            join_eui: device.join_eui.clone(),
-            ..wire::Device::default()
+            application_id: Some(application.to_owned()),
+            device_profile_id: Some(profile.to_owned()),
+            is_disabled: Some(device.is_disabled),
+            skip_fcnt_check: Some(device.skip_fcnt_check || skips),
+            join_eui: Some(device.join_eui.clone()),
+            ..wire::GivenDevice::default()
         },
         device_keys: keys.map(|keys| DeviceKeys {
             dev_eui: keys.dev_eui.clone(),
@@ -172,7 +171,7 @@ fn import_of(
             app_key: keys.app_key.clone(),
         }),
         session: session.map(|session| session_of(device, session)).transpose()?,
-        queue: Vec::new(),
+        ..DeviceImport::default()
     })
 }
 

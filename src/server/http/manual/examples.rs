@@ -172,6 +172,8 @@ pub(super) const ANSWERS: &[(&str, &str)] = &[
     ("api-keys.name", r#""importer""#),
     ("nFCntDown", "13"),
     ("next", "4711"),
+    ("nextFrom", r#""""#),
+    ("keptFields", r#"["session"]"#),
     ("nodeId", "1"),
     ("nwkKey", r#""00112233445566778899aabbccddeeff""#),
     ("nwkSEncKey", r#""00112233445566778899aabbccddeeff""#),
