@@ -14,6 +14,7 @@ mod join;
 mod kills;
 mod leave;
 mod listen;
+mod merge;
 mod mistakes;
 mod moved;
 mod network;
@@ -25,6 +26,7 @@ mod split;
 mod stop;
 mod strangers;
 mod upgrade;
+mod vacancy;
 mod wire;
 
 use std::time::Duration;

@@ -4,9 +4,8 @@
 //! When one node asks to join another, each sends its status to the other. Both nodes apply the
 //! same rules, so they agree on which node switches clusters. Even if two nodes ask to join each
 //! other at the same time, only one of them switches to the other's cluster. The joining node moves
-//! its old data to a separate folder. A node loses its registered devices when it joins another
-//! cluster, so the operator must confirm the loss with `--discard-local`. The messages defined in
-//! this module are shown to operators.
+//! its old data to a separate folder. A node that holds anything moves only if the operator says
+//! so with `--discard-local`. The messages defined in this module are shown to operators.
 
 use crate::identity::{NodeKey, NodeName};
 
@@ -32,33 +31,40 @@ pub struct Side {
     pub cluster_id: [u8; 16],
     /// Number of members in the node's cluster, the node included.
     pub members: u32,
-    /// Number of devices in the node's cluster.
-    pub devices: u64,
+    /// What the node's cluster holds, as a list for operators. Empty if it is as it was founded.
+    pub holds: String,
+    /// The cluster from which the node's cluster was restored or recovered.
+    pub parent: Option<[u8; 16]>,
     /// Whether the node is in the process of joining another cluster. A node records on disk that
     /// it has started to join a cluster.
     pub is_joining: bool,
-    /// Whether the operator passed `--discard-local`, which allows the node to discard its
-    /// registered devices in order to join another cluster.
+    /// Whether the operator passed `--discard-local`, which lets the node give up what it holds.
     pub discard_local: bool,
 }
 
 impl Side {
-    /// Returns whether the node's cluster has other members. A node that belongs to a multi-node
-    /// cluster never joins a different cluster.
+    /// Returns whether the node's cluster has other members.
     fn is_settled(&self) -> bool {
         self.members > 1
     }
 
-    /// Returns whether the node is standalone and has no registered devices.
+    /// Returns whether the node is standalone and holds nothing.
     fn is_empty(&self) -> bool {
-        !self.is_settled() && self.devices == 0
+        !self.is_settled() && self.holds.is_empty()
     }
 
-    /// Returns whether the node can join another cluster. A node can join another cluster only if
-    /// it is the sole member of its current one. If any devices are registered on the node, the
-    /// operator must also pass `--discard-local`.
-    fn would_move(&self) -> bool {
-        !self.is_settled() && (self.devices == 0 || self.discard_local)
+    /// Returns whether one of the two clusters was made from the other, or both from a third.
+    pub fn is_related_to(&self, other: &Self) -> bool {
+        self.parent == Some(other.cluster_id)
+            || other.parent == Some(self.cluster_id)
+            || self.parent.is_some() && self.parent == other.parent
+    }
+
+    /// Returns whether the operator lets the node move to the cluster of `other`. A member of
+    /// several moves only to a related cluster: one of the two must end, node by node, and its last
+    /// nodes have no majority that could let them leave.
+    fn would_move_to(&self, other: &Self) -> bool {
+        self.discard_local && (!self.is_settled() || self.is_related_to(other))
     }
 }
 
@@ -114,40 +120,36 @@ pub enum JoinRefusal {
         /// Name of the remote node.
         theirs: NodeName,
     },
-    /// The standalone node cannot join the multi-node cluster without discarding its registered
-    /// devices.
+    /// The standalone node holds data, and the other node is a member of several.
     #[error(
-        "Failed to join the cluster: '{joiner}' has {devices} devices, and '{host}' has none but \
-         is in a cluster with others. To keep the devices, run `tern cluster leave` on '{host}', \
-         and then let it join '{joiner}'. To give the devices up, run `tern cluster join {host} \
+        "Failed to join the cluster: '{joiner}' holds {holds}, and '{host}' holds nothing but is \
+         in a cluster with others. To keep the data, run `tern cluster leave` on '{host}', and \
+         then let it join '{joiner}'. To give the data up, run `tern cluster join {host} \
          --discard-local` on '{joiner}'"
     )]
-    JoinerHasDevices {
-        /// Name of the standalone node, which would lose its registered devices by joining.
+    JoinerHasData {
+        /// Name of the standalone node.
         joiner: NodeName,
-        /// Number of devices registered on the joining node. A joining node does not bring its data
-        /// into the new cluster, so these devices would be lost.
-        devices: u64,
+        /// What the standalone node holds.
+        holds: String,
         /// Name of the node whose cluster the joining node would enter.
         host: NodeName,
     },
-    /// Each node has registered devices, and whichever node switches clusters would lose its device
-    /// registrations. To proceed, the operator must choose which node loses its devices, and run
-    /// `cluster join --discard-local` on that node.
+    /// Both nodes hold data, so the operator must choose which of them gives it up.
     #[error(
-        "Failed to join the cluster: both have devices ('{ours}' {our_devices}, '{theirs}' \
-         {their_devices}), and a join sets aside those of one node; on the node that may lose \
-         them, run `tern cluster join` with the other's name and --discard-local"
+        "Failed to join the cluster: both hold data, and a join sets aside that of one node. \
+         '{ours}' holds {we_hold}. '{theirs}' holds {they_hold}. On the node that may lose its \
+         data, run `tern cluster join` with the other's name and --discard-local"
     )]
-    BothHaveDevices {
+    BothHaveData {
         /// Name of this node.
         ours: NodeName,
-        /// Number of devices registered in this node's cluster.
-        our_devices: u64,
+        /// What this node's cluster holds.
+        we_hold: String,
         /// Name of the remote node.
         theirs: NodeName,
-        /// Number of devices registered in the remote node's cluster.
-        their_devices: u64,
+        /// What the remote node's cluster holds.
+        they_hold: String,
     },
 }
 
@@ -178,7 +180,7 @@ pub fn decide_join(asked: &NodeName, us: &Side, them: Option<&Side>) -> Verdict 
         (true, true) => smaller_admits,
         (true, false) => Verdict::WeJoinThem,
         (false, true) => Verdict::TheyJoinUs,
-        (false, false) => match (us.would_move(), them.would_move()) {
+        (false, false) => match (us.would_move_to(them), them.would_move_to(us)) {
             (true, true) => smaller_admits,
             (true, false) => Verdict::WeJoinThem,
             (false, true) => Verdict::TheyJoinUs,
@@ -187,25 +189,19 @@ pub fn decide_join(asked: &NodeName, us: &Side, them: Option<&Side>) -> Verdict 
     }
 }
 
-/// Returns the error for a `cluster join` when neither node is allowed to move to the other's
-/// cluster. A node cannot switch clusters if its current cluster has other members. A node with
-/// registered devices can switch clusters only if the operator passes `--discard-local`.
+/// Returns the error for a `cluster join` in which neither node may move.
 fn refusal(us: &Side, them: &Side) -> JoinRefusal {
     let (ours, theirs) = (us.name.clone(), them.name.clone());
+    let (we_hold, they_hold) = (us.holds.clone(), them.holds.clone());
     match (us.is_settled(), them.is_settled()) {
-        (true, true) => JoinRefusal::TwoClusters { ours, theirs },
-        (true, false) if us.devices == 0 => {
-            JoinRefusal::JoinerHasDevices { joiner: theirs, devices: them.devices, host: ours }
+        (true, true) if !us.is_related_to(them) => JoinRefusal::TwoClusters { ours, theirs },
+        (true, false) if we_hold.is_empty() => {
+            JoinRefusal::JoinerHasData { joiner: theirs, holds: they_hold, host: ours }
         }
-        (false, true) if them.devices == 0 => {
-            JoinRefusal::JoinerHasDevices { joiner: ours, devices: us.devices, host: theirs }
+        (false, true) if they_hold.is_empty() => {
+            JoinRefusal::JoinerHasData { joiner: ours, holds: we_hold, host: theirs }
         }
-        (true, false) | (false, true) | (false, false) => JoinRefusal::BothHaveDevices {
-            ours,
-            our_devices: us.devices,
-            theirs,
-            their_devices: them.devices,
-        },
+        _ => JoinRefusal::BothHaveData { ours, we_hold, theirs, they_hold },
     }
 }
 
@@ -273,7 +269,8 @@ mod tests {
             name: name(number),
             cluster_id: [number; 16],
             members,
-            devices,
+            holds: if devices == 0 { String::new() } else { format!("{devices} devices") },
+            parent: None,
             is_joining: false,
             discard_local: false,
         }
@@ -324,9 +321,9 @@ mod tests {
             ((1, 5), (1, 0), Ok(Verdict::TheyJoinUs)),
             ((1, 0), (3, 0), Ok(Verdict::WeJoinThem)),
             ((3, 0), (1, 0), Ok(Verdict::TheyJoinUs)),
-            ((1, 5), (1, 7), Err("both have devices")),
-            ((1, 5), (3, 7), Err("both have devices")),
-            ((3, 5), (1, 7), Err("both have devices")),
+            ((1, 5), (1, 7), Err("'n1@host' holds 5 devices. 'n2@host' holds 7 devices.")),
+            ((1, 5), (3, 7), Err("both hold data")),
+            ((3, 5), (1, 7), Err("both hold data")),
             ((1, 5), (3, 0), Err("on 'n1@host'")),
             ((3, 0), (1, 5), Err("on 'n2@host'")),
             ((3, 0), (2, 0), Err("`tern cluster leave`")),
@@ -355,7 +352,19 @@ mod tests {
         // because only the joining node discards its data.
         assert_eq!(decide(&us, &side(2, 1, 0)), Verdict::TheyJoinUs);
         let members = decide(&discarding(side(1, 3, 5)), &them);
-        assert!(matches!(members, Verdict::Refuse(JoinRefusal::BothHaveDevices { .. })));
+        assert!(matches!(members, Verdict::Refuse(JoinRefusal::BothHaveData { .. })));
+    }
+
+    #[test]
+    fn a_member_of_several_may_give_up_its_cluster_for_a_related_one() {
+        let old = side(1, 3, 5);
+        let recovered = Side { parent: Some(old.cluster_id), ..side(2, 2, 5) };
+        for (us, them) in [(&old, &recovered), (&recovered, &old)] {
+            let unasked = decide(us, them);
+            assert!(matches!(unasked, Verdict::Refuse(JoinRefusal::BothHaveData { .. })));
+            let us = Side { discard_local: true, ..us.clone() };
+            assert_eq!(decide(&us, them), Verdict::WeJoinThem);
+        }
     }
 
     #[test]
@@ -388,7 +397,7 @@ mod tests {
                 Verdict::WeJoinThem => {
                     prop_assert_eq!(seen_by_b, Verdict::TheyJoinUs);
                     prop_assert_eq!(a.members, 1, "a member of several never moves");
-                    prop_assert!(a.devices == 0 || a.discard_local);
+                    prop_assert!(a.holds.is_empty() || a.discard_local);
                 }
             }
         }

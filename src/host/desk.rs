@@ -155,8 +155,14 @@ impl<W: World> Desk for FrontDesk<W> {
             }
             return office.admit(&self.peers, caller, request).await;
         }
-        if let Ask::Invite { address } = ask {
-            return office.invited(&self.peers, caller, address).await;
+        if let Ask::Invite { address, discard } = ask {
+            return office.invited(&self.peers, caller, address, discard == Some(true)).await;
+        }
+        if let Ask::Merge { cluster, step } = ask {
+            if cluster != office.identity.cluster {
+                return Answer::No(Denial::Because(ELSEWHERE.to_owned()));
+            }
+            return office.merge(&self.peers, step).await.unwrap_or_else(Answer::No);
         }
         if ask == Ask::MayJoin {
             return match office.may_admit(&self.peers, caller.key, &caller.hello).await {
@@ -191,6 +197,7 @@ impl<W: World> Desk for FrontDesk<W> {
             | Ask::ReadIndex
             | Ask::MayJoin
             | Ask::Admit { .. }
+            | Ask::Merge { .. }
             | Ask::Invite { .. } => {
                 office.consensus.answer(ask).await.unwrap_or(Answer::No(Denial::NotReady))
             }
@@ -372,11 +379,22 @@ impl<W: World> Office<W> {
     }
 
     /// Handles an invitation from another node to join the inviter's cluster.
-    async fn invited(&self, peers: &Peers<W>, caller: &Caller, address: String) -> Answer {
-        let free = self.look(|state| (state.live_members().count(), state.device_count())).await;
-        match free {
-            Some((1, 0)) => {}
-            Some(_) => return Answer::No(Denial::Because("the node is no longer empty".into())),
+    async fn invited(
+        &self,
+        peers: &Peers<W>,
+        caller: &Caller,
+        address: String,
+        discard_local: bool,
+    ) -> Answer {
+        // A node that still replays its log holds more than its state shows.
+        if !self.read_barrier(peers).await {
+            return Answer::No(Denial::NotReady);
+        }
+        let because = |why: String| Answer::No(Denial::Because(why));
+        match self.look(|state| (state.live_members().count(), state.holdings())).await {
+            Some((1, holds)) if holds.is_empty() || discard_local => {}
+            Some((1, holds)) => return because(format!("the other node holds {holds}")),
+            Some(_) => return because("the other node is no longer alone".to_owned()),
             None => return Answer::No(Denial::NotReady),
         }
         // To join the other node's cluster, this node has to move its data aside and restart with
@@ -390,7 +408,7 @@ impl<W: World> Office<W> {
             return Answer::No(Denial::NotReady);
         }
         let cluster = caller.hello.cluster;
-        self.local.push(Local::Join { target: address, cluster, discard_local: false });
+        self.local.push(Local::Join { target: address, cluster, discard_local });
         Answer::Yes
     }
 
@@ -426,7 +444,9 @@ impl<W: World> Office<W> {
             if members.any(|(id, member)| member.plate.name == name && lives(id)) {
                 return Some(format!("a member with the same name exists already: {name}"));
             }
-            if state.live_members().count() >= MEMBERS_MAX {
+            // A silent member of the same name is replaced, so it leaves room.
+            let others = state.live_members().filter(|(_, member)| member.plate.name != name);
+            if others.count() >= MEMBERS_MAX {
                 return Some(format!("a cluster has {MEMBERS_MAX} members at most"));
             }
             let needed = state.feature_level();

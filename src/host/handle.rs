@@ -269,7 +269,7 @@ impl<W: World> Handle<W> {
         match self.ended().await {
             Ended::Failed(text) => text,
             Ended::Removed => "this node was removed from its cluster".to_owned(),
-            Ended::Rejoin => "this node joins another cluster".to_owned(),
+            Ended::Rejoin | Ended::Merge => "this node joins another cluster".to_owned(),
             Ended::Again => "this node has forgotten something and starts again".to_owned(),
             Ended::Recover => "this node goes on without its lost cluster".to_owned(),
         }
@@ -293,7 +293,7 @@ impl<W: World> Handle<W> {
         let drained = W::Runtime::timeout(DRAIN_MAX, drained);
         match ended {
             Some(Ended::Failed(_)) => {}
-            Some(Ended::Removed | Ended::Rejoin | Ended::Again | Ended::Recover) => {
+            Some(Ended::Removed | Ended::Rejoin | Ended::Again | Ended::Recover | Ended::Merge) => {
                 self.local.push(Local::BufferFrames(done));
                 let _ = drained.await;
             }

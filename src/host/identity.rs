@@ -115,6 +115,19 @@ pub(crate) enum Intent {
         #[n(1)]
         end_sessions: bool,
     },
+    /// The node merges its data into another cluster. [`Intent::Join`] follows.
+    #[n(5)]
+    Merge {
+        /// Address of a node of the other cluster.
+        #[n(0)]
+        target: String,
+        /// The id of the cluster that the node gives up.
+        #[n(1)]
+        from: Id,
+        /// The id of the other cluster.
+        #[n(2)]
+        to: Id,
+    },
 }
 
 impl Intent {
@@ -137,7 +150,11 @@ impl Intent {
                 let is_new = granted.as_ref().is_some_and(|new| new.raft_id == identity.raft_id);
                 *from == Some(identity.cluster) && !is_new
             }),
-            Self::Leave { .. } | Self::Alone | Self::Standalone | Self::Recover { .. } => false,
+            Self::Leave { .. }
+            | Self::Alone
+            | Self::Standalone
+            | Self::Recover { .. }
+            | Self::Merge { .. } => false,
         }
     }
 
@@ -145,7 +162,7 @@ impl Intent {
     /// id that the node now has. Returns `None` if the membership change is complete.
     pub(crate) fn then(self, identity: &Identity) -> Option<Self> {
         match self {
-            Self::Join { .. } | Self::Recover { .. } => None,
+            Self::Join { .. } | Self::Recover { .. } | Self::Merge { .. } => None,
             Self::Leave { from } if from == identity.cluster => Some(self),
             Self::Leave { .. } | Self::Alone => Some(Self::Alone),
             Self::Standalone => Some(self),

@@ -82,6 +82,9 @@ fn visitor<W: World>(world: &W, cookie: CookieKey, name: &str) -> Peers<W> {
         doubtful: false,
         parent: None,
         posture: None,
+        holds: None,
+        origin: None,
+        seeks: None,
     };
     // Use a random identity key, so that no node mistakes the command-line tool for a cluster
     // member.
@@ -195,8 +198,8 @@ impl Kin {
             "{name} runs in the cluster from which this one was made, and both would serve the \
              same devices, so this node serves no gateways. If that cluster shall live, let this \
              node return to it: `tern cluster join {name} --discard-local`. If this one shall \
-             live, stop {name} for good, or let it join this cluster with an empty storage; then \
-             `tern cluster standalone`"
+             live, give that command on each node of the other cluster, with the name of this \
+             node. If they are switched off for good: `tern cluster standalone`"
         ))
     }
 }

@@ -49,20 +49,20 @@ struct Content {
     posture: Posture,
     members: u32,
     can_dissolve: bool,
-    dissolved_into: Option<String>,
+    is_dissolved: bool,
 }
 
 fn content_of(state: &State) -> Content {
     let posture = match state.cluster() {
         None => Posture::Seeking,
-        Some(_) if state.is_unused() => Posture::Empty,
+        Some(_) if state.holdings().is_empty() => Posture::Empty,
         Some(_) => Posture::InUse,
     };
     Content {
         posture,
         members: u32::try_from(state.live_members().count()).unwrap_or(u32::MAX),
         can_dissolve: state.feature_level() >= DISSOLVE_LEVEL,
-        dissolved_into: state.dissolved_into().map(str::to_owned),
+        is_dissolved: state.dissolved_into().is_some(),
     }
 }
 
@@ -85,8 +85,9 @@ pub(crate) async fn watch<W: World>(desk: Arc<FrontDesk<W>>) {
             note_balanced(peers, board).await;
         }
         if let (Some(office), Some(content)) = (office, content) {
-            if let Some(target) = content.dissolved_into {
-                return move_to(peers, office, target).await;
+            // `vacancy::watch` moves the node.
+            if content.is_dissolved {
+                return;
             }
             if look == 0 && !is_apart(peers.world()) {
                 let lines = survey(peers, board).await;
@@ -219,8 +220,8 @@ fn note_rival(board: &Board, rival: Option<&String>) {
 
 /// Restarts this node so that it joins the cluster of `target`. The cluster that the node leaves
 /// holds no user data. During the restart, the node archives its old storage.
-async fn move_to<W: World>(peers: &Peers<W>, office: &Office<W>, target: String) {
-    tracing::warn!(target, "this empty cluster ends: its nodes join the one that discovery finds");
+pub(crate) async fn move_to<W: World>(peers: &Peers<W>, office: &Office<W>, target: String) {
+    tracing::warn!(target, "this empty cluster ends: its nodes join another one");
     peers.begin_joining();
     W::Runtime::sleep(LINGER).await;
     let from = Some(office.identity.cluster);

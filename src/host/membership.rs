@@ -191,6 +191,7 @@ impl<W: World> Registrar<W> {
         let mut advice = advice::about_members(&members, quorum);
         advice.extend(full_disks);
         advice.extend(self.desk.board.rival());
+        advice.extend(self.desk.board.refused());
         advice.extend(regions::advice(self.peers()));
         advice.extend(clocks::advice(self.peers(), own, &mut members));
         advice.extend(levels.advice(own, self.peers()));

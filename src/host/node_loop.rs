@@ -25,7 +25,7 @@ use crate::people::{Caller, People};
 use crate::raft::machine::{Call, StoredChunks, answer};
 use crate::raft::{self, Chunks, Content, MachineError, Outcome};
 use crate::rows::Ledger;
-use crate::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach};
+use crate::runtime::{AsyncRuntime, OnceTx, Rx, WatchSender, detach, once};
 use crate::storage::{Batch, Op, StorageError};
 use crate::stream_inputs::StreamInputs;
 use crate::world::{Kept, World};
@@ -68,8 +68,8 @@ pub(crate) struct NodeLoop<W: World> {
     pub(crate) ways: BTreeMap<StreamId, Way<W::Runtime>>,
     pub(crate) calls: BTreeMap<CallId, Caller<W::Runtime>>,
     pub(crate) desk: Arc<FrontDesk<W>>,
-    /// The device count that this node most recently announced to the other nodes.
-    pub(crate) devices: usize,
+    /// What this node most recently announced to other nodes as its cluster's content.
+    pub(crate) holdings: Option<store::Holdings>,
     pub(crate) load: Arc<Load>,
 }
 
@@ -127,7 +127,7 @@ impl<W: World> NodeLoop<W> {
         self.tell_missing_rows();
         self.node.restore(self.world.now(), state);
         self.world.restored(self.node.state());
-        self.count_devices();
+        self.announce_holdings();
         Ok(())
     }
 
@@ -171,7 +171,7 @@ impl<W: World> NodeLoop<W> {
                 outcome.batch.push(Op::DropEventRowsBelow { sequence });
             }
         }
-        self.count_devices();
+        self.announce_holdings();
         Ok(outcome)
     }
 
@@ -292,13 +292,18 @@ impl<W: World> NodeLoop<W> {
         });
     }
 
-    /// Updates the device count in this node's `Hello` handshake message.
-    fn count_devices(&mut self) {
-        let devices = self.node.state().device_count();
-        if devices != self.devices {
-            self.devices = devices;
-            let devices = u64::try_from(devices).unwrap_or(u64::MAX);
-            self.peers.introduce(|hello| hello.devices = devices);
+    /// Updates what this node's `Hello` says about the content of its cluster.
+    fn announce_holdings(&mut self) {
+        let state = self.node.state();
+        let Some(cluster) = state.cluster() else { return };
+        let holdings = state.holdings();
+        if self.holdings.as_ref() != Some(&holdings) {
+            self.peers.introduce(|hello| {
+                hello.devices = u64::try_from(state.device_count()).unwrap_or(u64::MAX);
+                hello.holds = Some(holdings.to_string());
+                hello.origin = cluster.parent.as_ref().map(|parent| parent.id);
+            });
+            self.holdings = Some(holdings);
         }
     }
 
@@ -327,27 +332,34 @@ impl<W: World> NodeLoop<W> {
     }
 
     /// Records on disk that this node is about to join another cluster, and then restarts the node.
-    /// After its restart, the node moves its old data to another folder and joins the other
-    /// cluster.
+    /// A node that holds data first finishes its frames, and after the restart merges its data into
+    /// the other cluster.
     pub(crate) fn leave_for(&self, target: String, to: Option<Id>, discard_local: bool) {
         let state = self.node.state();
-        // Check again that joining is safe. This node's current cluster might have gained a device
-        // or a member since the node decided to leave it. Switching clusters would then lose the
-        // device's data, or leave the other member behind.
-        let has_devices = state.device_count() > 0 && !discard_local;
-        if state.live_members().count() > 1 || has_devices {
-            tracing::warn!(%target, "not joining: this node has devices or other members by now");
+        // The cluster might have gained data or a member since the join was decided.
+        let is_empty = state.holdings().is_empty();
+        if !discard_local && (state.live_members().count() > 1 || !is_empty) {
+            tracing::warn!(%target, "not joining: this node has data or other members by now");
             return self.peers.introduce(|hello| hello.joining = false);
         }
-        let from = self.node.state().cluster().map(|cluster| cluster.id);
-        let intent = Intent::Join { target, from, to, granted: None }.encode();
-        match self.world.keep(Kept::Intent, Some(&intent)) {
-            Ok(()) => self.fatal.raise(Ended::Rejoin),
-            Err(error) => {
-                tracing::error!(%error, "cannot store the intent to join");
-                self.peers.introduce(|hello| hello.joining = false);
-            }
+        let intent = match (state.cluster().map(|cluster| cluster.id), to) {
+            (Some(from), Some(to)) if !is_empty => Intent::Merge { target, from, to },
+            (from, to) => Intent::Join { target, from, to, granted: None },
+        };
+        if let Err(error) = self.world.keep(Kept::Intent, Some(&intent.encode())) {
+            tracing::error!(%error, "cannot store the intent to join");
+            return self.peers.introduce(|hello| hello.joining = false);
         }
+        if !matches!(intent, Intent::Merge { .. }) {
+            return self.fatal.raise(Ended::Rejoin);
+        }
+        let ((done, drained), fatal) = (once::<W::Runtime, _>(), self.fatal.clone());
+        self.local.push(Local::Drain(done));
+        detach::<W::Runtime>(async move {
+            if drained.await.is_ok() {
+                fatal.raise(Ended::Merge);
+            }
+        });
     }
 
     pub(crate) fn buffer_frames(&mut self, done: OnceTx<W::Runtime, ()>) {
@@ -431,7 +443,9 @@ impl<W: World> NodeLoop<W> {
     }
 }
 
-fn read_rows(rows: Result<Vec<(u64, Bytes)>, StorageError>) -> Result<Vec<EventRow>, StorageError> {
+pub(crate) fn read_rows(
+    rows: Result<Vec<(u64, Bytes)>, StorageError>,
+) -> Result<Vec<EventRow>, StorageError> {
     let unreadable = |(sequence, bytes): &(u64, Bytes)| {
         store::decode_event_row(bytes).map_err(|error| StorageError::Unreadable {
             table: "events",

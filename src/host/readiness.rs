@@ -21,6 +21,7 @@ use crate::message::local::{CallReply, said};
 use crate::peer::Peers;
 use crate::peer::link::Line;
 use crate::room::Disks;
+use crate::vacancy;
 use crate::world::{Kept, World};
 
 /// The "not ready" message of a node that has left its cluster or has been removed.
@@ -115,6 +116,9 @@ impl<W: World> Office<W> {
         if let Some(warning) = self.kin.warning() {
             return warning;
         }
+        if let Some(seeker) = peers.seeker().filter(|_| state == NodeState::Left) {
+            return vacancy::advice(&seeker);
+        }
         let full = (state == NodeState::DiskFull).then(|| Disks::look::<W>(&self.consensus, peers));
         let named = full.and_then(|disks| disks.advice());
         let waits = matches!(state, NodeState::Starting | NodeState::NoQuorum);
@@ -149,7 +153,9 @@ impl<W: World> Office<W> {
                 Outcome::Node(info)
             }
             Outcome::Cluster(mut info) => {
-                if self.is_left().await {
+                if let Some(seeker) = peers.seeker() {
+                    info.advice.insert(0, vacancy::advice(&seeker));
+                } else if self.is_left().await {
                     info.advice.insert(0, LEFT.to_owned());
                 }
                 info.advice.extend(self.kin.warning());

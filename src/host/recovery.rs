@@ -47,7 +47,7 @@ const RECOVERING: &str = "This node goes on alone, as a new cluster with the dat
 /// Rebuilds the replicated state from the stored snapshot and all later log entries. This function
 /// applies every stored entry, even if this node never learned whether the entry was committed. The
 /// members that were lost might have committed an entry without this node finding out.
-async fn replay<D: Disk>(disk: &D) -> Result<State, StorageError> {
+pub(crate) async fn replay<D: Disk>(disk: &D) -> Result<State, StorageError> {
     let database = disk.database();
     let StoredState { through, mut state } = autopsy::snapshot_of(database)?;
     let mut next = through.map_or(0, |through| through + 1);
@@ -209,14 +209,15 @@ impl<W: World> Registrar<W> {
                 Some(Other::Survivor(theirs)) if theirs > ours => {
                     return Err(format!(
                         "{name} is alive and knows more than this node: run `tern cluster \
-                         recover` there instead; this node can then join it with an empty storage"
+                         recover` there instead, then `tern cluster join {name} --discard-local` \
+                         here"
                     ));
                 }
                 Some(Other::Elsewhere(cluster)) => {
                     return Err(format!(
                         "{name} belongs to cluster {cluster} by now, so it has probably been \
-                         recovered: stop this node, move everything but cluster.cookie out of \
-                         its data folder, and start it again with cluster.join={}",
+                         recovered: let this node follow with `tern cluster join {} \
+                         --discard-local`",
                         other.address
                     ));
                 }

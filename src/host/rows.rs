@@ -109,6 +109,14 @@ pub(crate) fn note_whole() -> Op {
     Missing::default().note()
 }
 
+/// Returns whether this node still has events to fetch from other members.
+///
+/// * Errors: the disk cannot be read.
+pub(crate) fn is_fetching(database: &Database) -> Result<bool, StorageError> {
+    let noted = database.meta(Meta::Rows)?.map(|bytes| Missing::decode(&bytes)).transpose()?;
+    Ok(noted.is_some_and(|missing| missing.cover().is_some()))
+}
+
 /// Returns the lowest sequence number `n` such that event `n` and all later events are on this
 /// node's disk. The latest event is the last one that `state` has produced. If even the latest
 /// event is missing, no stored event qualifies, so the function returns `state.next_event()`.

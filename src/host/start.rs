@@ -30,6 +30,7 @@ use crate::load::Load;
 use crate::lookout;
 use crate::mailbox::{Inbox, Line, Mailbox, mailbox};
 use crate::membership::{Registrar, go_on_leaving};
+use crate::merge;
 use crate::message::local::{Ended, Event, Fatal, Local, Told};
 use crate::message::peer::{Contact, Hello, VERSIONS};
 use crate::net::{Datagrams, Listener};
@@ -51,6 +52,7 @@ use crate::steward;
 use crate::storage::StorageError;
 use crate::streams::Connections;
 use crate::succession;
+use crate::vacancy;
 use crate::vigil;
 use crate::whereabouts;
 use crate::world::{Kept, World};
@@ -104,7 +106,7 @@ pub fn note_removal<W: World>(world: &W) -> Result<bool, FormError> {
 /// pending membership change is recorded on disk, that change overrides the settings.
 fn beginning_of<W: World>(world: &W, told: Beginning) -> Result<Beginning, FormError> {
     Ok(match intent_of(world)? {
-        Some(Intent::Join { target, .. }) => match target.parse() {
+        Some(Intent::Join { target, .. } | Intent::Merge { target, .. }) => match target.parse() {
             Ok(target) => Beginning::Join(vec![target]),
             Err(_) => told,
         },
@@ -202,6 +204,7 @@ impl<W: World> Newcomer<W> {
         };
         let formed = forming.form(&beginning).await?;
         check_keys(&disk, peers.key(), &formed).await?;
+        merge::carry_out(&disk, desk, &formed).await?;
         let boot = if found.is_doubtful {
             let identity = &formed.identity;
             let doubtful = Doubtful { world: &world, disk: &disk, desk, identity };
@@ -332,7 +335,7 @@ impl<W: World> Member<W> {
             ways: BTreeMap::new(),
             calls: BTreeMap::new(),
             desk: Arc::clone(&desk),
-            devices: 0,
+            holdings: None,
             load: Arc::clone(&load),
         };
         detach::<W::Runtime>(node_loop.run());
@@ -355,7 +358,7 @@ impl<W: World> Member<W> {
         });
         desk.office.set(Arc::clone(&office)).ok();
         whereabouts::spawn(&peers, listed, first_failure.clone());
-        attend(&world, &peers, &office, told, first_failure);
+        attend(&world, &desk, &office, told, first_failure);
         let open = |work| detach::<W::Runtime>(peers.clone().while_open(work));
         let fetcher =
             Fetcher { peers: peers.clone(), office: Arc::clone(&office), ledger, source: None };
@@ -387,12 +390,12 @@ fn of_member(
 /// nodes.
 fn attend<W: World>(
     world: &W,
-    peers: &Peers<W>,
+    desk: &Arc<FrontDesk<W>>,
     office: &Arc<Office<W>>,
     told: Inbox<W::Runtime, Told<W::Runtime>>,
     failure: Fatal<W::Runtime>,
 ) {
-    let (consensus, local) = (office.consensus.clone(), office.local.clone());
+    let (peers, consensus, local) = (&desk.peers, office.consensus.clone(), office.local.clone());
     let proposer = Proposer {
         world: world.clone(),
         peers: peers.clone(),
@@ -408,6 +411,7 @@ fn attend<W: World>(
     quorum::spawn::<W>(consensus, peers.clone(), local.clone(), failure.clone());
     open(doubt::heed(peers.clone(), Arc::clone(office), failure.clone()).boxed());
     open(vigil::watch(peers.clone(), Arc::clone(office)).boxed());
+    open(vacancy::watch(Arc::clone(desk), Arc::clone(office)).boxed());
     open(steward::keep(world.clone(), peers.clone(), Arc::clone(office)).boxed());
     open(clocks::watch(world.clone(), peers.clone(), Arc::clone(office)).boxed());
     open(absence::watch(peers.clone()).boxed());
@@ -469,6 +473,9 @@ fn meet<W: World>(
         reach: Some(found.reach),
         doubtful: found.is_doubtful,
         parent: None,
+        holds: None,
+        origin: None,
+        seeks: None,
         posture: matches!(settings.beginning, Beginning::Discover { .. })
             .then(|| if lookout::is_apart(world) { Posture::Apart } else { Posture::Seeking }),
     };

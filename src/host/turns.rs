@@ -159,6 +159,12 @@ impl<W: World> NodeLoop<W> {
                 Local::Join { target, cluster, discard_local } => {
                     self.leave_for(target, cluster, discard_local);
                 }
+                Local::CountRefused(to) => {
+                    crate::raft::machine::answer::<W::Runtime, _>(
+                        to,
+                        self.node.unregistered_frames(),
+                    );
+                }
                 Local::End(ended) => self.fatal.raise(ended),
                 Local::Answer(call, reply) => {
                     let reply = reply.map(|outcome| self.node.completed(outcome));

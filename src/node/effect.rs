@@ -163,7 +163,7 @@ pub enum ClusterAsk {
     Join {
         /// The other node, as `name@host`, `name@host:port` or `host:port`.
         target: String,
-        /// Whether this node is allowed to discard its own registered devices in order to join the
+        /// Whether this node is allowed to give up what it holds in order to join the
         /// other node's cluster. The node's old data is set aside on its disk, not deleted.
         discard_local: bool,
         /// If true, the target node must join this node's cluster. If false, this node is also

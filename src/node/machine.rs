@@ -126,6 +126,7 @@ pub struct Node {
     /// still running.
     pub(crate) halted: bool,
     pub(crate) gateways: Gateways,
+    pub(crate) unregistered_frames: u64,
     pub(crate) mac: Mac,
     pub(crate) broker: Broker,
     pub(crate) api: Api,
@@ -189,6 +190,7 @@ impl Node {
             disk_full: false,
             halted: false,
             gateways,
+            unregistered_frames: 0,
             mac,
             broker,
             api,

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use clock::Now;
-use gateway::{GatewaySettings, Output};
+use gateway::{GatewaySettings, Output, Refusal, semtech};
 use lorawan::{Downlink, TxAck, TxStatus, Uplink};
 use mac::LogEvent;
 use store::{Command, Proposal};
@@ -19,6 +19,11 @@ use crate::peers::{HandedOver, PeerMessage, SendOrder};
 use crate::show;
 
 impl Node {
+    /// Returns how many frames this node has refused because their gateway is not registered.
+    pub const fn unregistered_frames(&self) -> u64 {
+        self.unregistered_frames
+    }
+
     fn handle_uplink(&mut self, now: Now, uplink: Uplink) {
         let takes_frames = match &self.phase {
             Phase::Starting => false,
@@ -84,6 +89,9 @@ impl Node {
             }
             Output::Refused { from, gateway, refusal } => {
                 self.metrics.count("tern_gateway_refused_total", refusal.reason());
+                if let Refusal::Semtech(semtech::Refusal::Unregistered { frames }) = refusal {
+                    self.unregistered_frames += frames as u64;
+                }
                 self.show(now, show::refused_datagram(now, from, gateway, &refusal));
             }
         }

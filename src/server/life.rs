@@ -164,7 +164,7 @@ impl Life {
                 Ended::Failed(text) => return Err(ServeError::Failed(text)),
                 Ended::Rejoin => drop(self.folder()?.set_aside("pre-join")?),
                 // The node restarts with its existing storage.
-                Ended::Again | Ended::Recover => {}
+                Ended::Again | Ended::Recover | Ended::Merge => {}
                 Ended::Removed => {
                     if let Some(aside) = self.set_aside()? {
                         return Ok(aside);

@@ -439,6 +439,22 @@ pub enum Command {
         #[n(1)]
         members: u32,
     },
+    /// Merge the frame counters, nonces and sessions of a cluster that is given up. This command
+    /// requires a cluster at feature level 10 or higher.
+    #[n(49)]
+    MergeDevices(#[n(0)] Vec<crate::MergedDevice>),
+    /// Append events of a cluster that is given up. This command requires a cluster at feature
+    /// level 10 or higher.
+    #[n(50)]
+    MergeEvents {
+        /// [`crate::State::event_merges`] when the proposer found these events missing. The command
+        /// is rejected if the number has changed, so that no event is merged twice.
+        #[n(0)]
+        merges: u64,
+        /// The events, oldest first. They get new sequence numbers.
+        #[n(1)]
+        rows: Vec<crate::EventRow>,
+    },
 }
 
 impl Command {

@@ -28,6 +28,7 @@ const FEATURES: &[(u32, &str)] = &[
     (ITEM_OUTCOME_LEVEL, "downlinks that stay queued if they reached no gateway"),
     (SESSION_BATCHES_LEVEL, "ending many MQTT sessions without delaying frames"),
     (MQTT_LIMITS_LEVEL, "higher MQTT limits, and changing them with `tern cluster set`"),
+    (crate::limits::MERGE_LEVEL, "counters, sessions and events of a node that joins with data"),
 ];
 
 /// Returns the features that stay disabled until the cluster is upgraded beyond feature level

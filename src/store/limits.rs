@@ -99,6 +99,11 @@ pub const ENTRY_STEPS: usize = 5_000;
 /// From this feature level on, a queue item that reached no gateway is queued again, and an item
 /// that leaves the queue without a `txack` or `ack` event gets a `log` event.
 pub const ITEM_OUTCOME_LEVEL: u32 = 10;
+/// From this feature level on, a node that gives up its cluster brings along frame counters,
+/// nonces, sessions and events, and [`crate::Holdings`] decides whether a cluster can dissolve.
+pub const MERGE_LEVEL: u32 = 10;
+/// Maximum number of devices or events that one command merges.
+pub const MERGE_ITEMS_MAX: usize = 256;
 /// Maximum number of MQTT will messages that the cluster stores.
 pub const WILLS_MAX: usize = 50_000;
 /// Maximum total size of the stored MQTT will messages, in bytes.

@@ -106,6 +106,9 @@ pub(crate) struct Core {
     /// See [`State::dissolved_into`].
     #[n(12)]
     pub(crate) dissolved_into: Option<String>,
+    /// See [`State::event_merges`].
+    #[n(13)]
+    pub(crate) event_merges: Option<u64>,
 }
 
 /// The downlink frame counters of a session that has ended. The counters are saved because a later

@@ -43,6 +43,30 @@ fn join_either_side() {
     devices_are(&n3, &[DEVICE]);
 }
 
+/// A server with a gateway and no device is never set aside for a trial node, whichever of the two
+/// has the lower cluster id. Only the confirmed `POST /api/servers` sets data aside.
+#[test]
+fn whatever_a_person_has_made_is_set_aside_only_when_asked() {
+    reproduce("join::whatever_a_person_has_made_is_set_aside_only_when_asked");
+    let [n1, n2] = singles();
+    n1.ok(&["gateway", "add", "0016c001ff10a235"]);
+    n2.ok(&["application", "add", "trial"]);
+    for (node, other) in [(&n2, place(1, &n1)), (&n1, place(2, &n2))] {
+        let said = refused(node, &["cluster", "join", &other]);
+        assert!(said.contains("'n1@127.0.0.1' holds 1 gateway."), "{said}");
+        assert!(said.contains("'n2@127.0.0.1' holds 1 application."), "{said}");
+    }
+    n2.ok(&["profile", "add", "room"]);
+    n2.ok(&["device", "add", DEVICE, "--app-key", "00112233445566778899aabbccddeeff"]);
+    let body = json!({"sname": place(2, &n2), "confirm": true}).to_string();
+    let (status, answer) = n1.call("POST", "/api/servers", &body);
+    assert_eq!(status, 200, "{answer}");
+    members_are(&n2, &[1, 2]);
+    devices_are(&n2, &[]);
+    assert!(n2.ok(&["gateway", "list"]).contains("0016c001ff10a235"));
+    assert!(set_aside(&n2, "pre-join") && !set_aside(&n1, "pre-join"));
+}
+
 /// Runs `tern cluster join` in three situations where it must have no effect. First, the command is
 /// given the node's own name or address as the target. Next, the node tries to join a node that is
 /// not running. Finally, two nodes that already belong to the same cluster try to join each other.

@@ -38,6 +38,8 @@ pub(crate) enum Subject {
     Waiting,
     Balanced,
     TwoClusters,
+    /// Frames were refused before the node took its place in its cluster again.
+    Refused,
 }
 
 #[derive(Debug, Default)]
@@ -48,7 +50,7 @@ struct Notes {
     ignored: u64,
     notice: Option<Notice>,
     attempts: Vec<DiscoveryAttempt>,
-    advice: [Option<String>; 3],
+    advice: [Option<String>; 4],
 }
 
 /// A handle to the node discovery state of this process. All clones of the handle share the same
@@ -81,6 +83,11 @@ impl Board {
             (None, true) => tracing::info!("discovery works again"),
             (Some(_), true) | (None, false) => {}
         }
+    }
+
+    /// Returns the note about frames that this process refused while it was an empty server.
+    pub(crate) fn refused(&self) -> Option<String> {
+        self.notes().advice[Subject::Refused as usize].clone()
     }
 
     /// Counts a multicast datagram that did not come from a node of this cluster.

@@ -3,8 +3,8 @@
 //! `cluster join` involves two nodes, and one of them must move to the other node's cluster.
 //! [`cluster::join`] decides which node switches clusters, and both nodes must reach the same
 //! decision. If each node decided differently, both might switch clusters and discard their data,
-//! or each might wait for the other. This module counts the members and devices in both clusters,
-//! and passes the counts to [`cluster::join`]. This module then makes the chosen node switch
+//! or each might wait for the other. This module finds out what both clusters hold,
+//! and passes that to [`cluster::join`]. This module then makes the chosen node switch
 //! clusters. Moving to another cluster requires a restart, and the API call does not always wait
 //! for the restart. The response might therefore report the state `underway`. The operator can
 //! check the member list to see whether the join has finished.
@@ -16,10 +16,13 @@ use clock::Duration;
 use cluster::identity::{NodeName, PeerAddress};
 use cluster::join::{IGNORED, JOINED, JoinRefusal, Side, Verdict, decide_join};
 use node::api::ApiError;
+use store::levels::FINISH_FIRST;
+use store::limits::MERGE_LEVEL;
 
 use super::{Handled, Registrar, Target, failed_to, starting};
 use crate::desk::{JOINING, NOT_REACHED, Office};
 use crate::message::local::{Local, said};
+use crate::message::merge::MergeRequest;
 use crate::message::peer::{Answer, Ask, Denial, Hello};
 use crate::peer::link::AskError;
 use crate::peer::{Dialled, SAME_NODE};
@@ -75,7 +78,9 @@ impl<W: World> Registrar<W> {
             return Ok(ignored(&own));
         }
         let known = self.peers().contacts().into_iter().map(|one| one.name);
+        // After a recovery, a node that is listed as a member can belong to another cluster.
         if let Some(name) = &target.name
+            && !discard_local
             && known.into_iter().any(|one| one == name.as_str())
         {
             return Err(refused(&JoinRefusal::AlreadyInCluster(name.clone())));
@@ -151,16 +156,23 @@ impl<W: World> Registrar<W> {
             return Err(refused(&JoinRefusal::Starting(name)));
         };
         let us = self.side(office, own, discard_local).await?;
+        let is_loading = hello.holds.is_none() && hello.feature_level >= MERGE_LEVEL;
+        if is_loading && us.cluster_id != side.cluster_id {
+            return Ok(Tried::Later(JoinRefusal::Starting(name)));
+        }
         let mut verdict = decide_join(&name, &us, Some(&side));
-        if verdict == Verdict::WeJoinThem && attach {
-            verdict = attached(&us, &side)?;
+        if attach {
+            verdict = attached(verdict, &side)?;
+        }
+        if us.is_related_to(&side) {
+            check_merge(office, &dialled, &verdict).await?;
         }
         match verdict {
             Verdict::Ignore => Ok(Tried::Answer(Box::new(ignored(&us.name)))),
             Verdict::Refuse(JoinRefusal::AlreadyInCluster(name)) => Ok(Tried::Member(name)),
             Verdict::Refuse(busy @ JoinRefusal::Busy(_)) => Ok(Tried::Later(busy)),
             Verdict::Refuse(refusal) => Err(refused(&refusal)),
-            Verdict::TheyJoinUs => self.invite(office, &dialled, &name, &hello).await,
+            Verdict::TheyJoinUs => self.invite(office, &dialled, &name, attach).await,
             Verdict::WeJoinThem => {
                 let place = target.address.to_string();
                 self.move_to(office, &dialled, (&us, &name), place).await
@@ -175,14 +187,18 @@ impl<W: World> Registrar<W> {
         name: NodeName,
         discard_local: bool,
     ) -> Result<Side, ApiError> {
-        let counted = office.look(|state| (state.live_members().count(), state.device_count()));
-        let (members, devices) = counted.await.ok_or_else(starting)?;
+        let looked = office.look(|state| {
+            let parent = state.cluster().and_then(|cluster| cluster.parent.as_ref());
+            (state.live_members().count(), state.holdings(), parent.map(|parent| parent.id.0))
+        });
+        let (members, holdings, parent) = looked.await.ok_or_else(starting)?;
         Ok(Side {
             key: self.peers().key(),
             name,
             cluster_id: office.identity.cluster.0,
             members: u32::try_from(members).unwrap_or(u32::MAX),
-            devices: u64::try_from(devices).unwrap_or(u64::MAX),
+            holds: holdings.to_string(),
+            parent,
             is_joining: self.peers().hello().joining,
             discard_local,
         })
@@ -208,22 +224,28 @@ impl<W: World> Registrar<W> {
             name: name.clone(),
             cluster_id: cluster.0,
             members: hello.members,
-            devices: hello.devices,
+            holds: hello.holds.clone().unwrap_or_else(|| {
+                format!(
+                    "{} devices, and perhaps more that its older version does not list",
+                    hello.devices
+                )
+            }),
+            parent: hello.origin.or(hello.parent).map(|parent| parent.0),
             is_joining: hello.joining,
             discard_local: false,
         });
         Ok((dialled, Theirs { name, side, hello }))
     }
 
-    /// Invites the other node to join this cluster.
+    /// Invites the other node to join this cluster. With `discard`, it gives up what it holds.
     async fn invite(
         &self,
         office: &Arc<Office<W>>,
         other: &Dialled<W>,
         name: &NodeName,
-        hello: &Hello,
+        discard: bool,
     ) -> Result<Tried<W>, ApiError> {
-        if let Err(why) = office.may_admit(self.peers(), other.key, hello).await {
+        if let Err(why) = office.may_admit(self.peers(), other.key, &other.hello).await {
             return not_admitted(&self.own_name()?, &why);
         }
         let busy = || Ok(Tried::Later(JoinRefusal::Busy(name.clone())));
@@ -231,7 +253,8 @@ impl<W: World> Registrar<W> {
             return busy();
         }
         let address = office.address.to_string();
-        let answer = other.link.ask(&Ask::Invite { address }, ASK_MAX).await;
+        let invite = Ask::Invite { address, discard: discard.then_some(true) };
+        let answer = other.link.ask(&invite, ASK_MAX).await;
         office.inviting.store(false, Ordering::SeqCst);
         match answer {
             Ok(Answer::Yes) => Ok(Tried::Answer(Box::new(underway(name)))),
@@ -277,23 +300,49 @@ struct Theirs {
     hello: Arc<Hello>,
 }
 
-/// Decides which node switches clusters when a `cluster join` request sets the `attach` flag. The
-/// `attach` flag forces the remote node to join this node's cluster, never the other way round.
-/// Returns an error if the remote node's cluster has other members or any registered devices.
-fn attached(us: &Side, them: &Side) -> Result<Verdict, ApiError> {
-    if them.members > 1 {
+/// Corrects a verdict for `POST /api/servers`, whose caller has confirmed that the remote node
+/// gives up its data, whatever it holds. Returns an error if that node has fellow members.
+fn attached(verdict: Verdict, them: &Side) -> Result<Verdict, ApiError> {
+    use JoinRefusal::{BothHaveData, JoinerHasData};
+    let is_about_data = matches!(
+        verdict,
+        Verdict::WeJoinThem | Verdict::Refuse(BothHaveData { .. } | JoinerHasData { .. })
+    );
+    if is_about_data && them.members > 1 {
         let why = format!(
             "'{}' is in a cluster of {} members; run `tern cluster leave` on it first",
             them.name, them.members
         );
         return Err(failed(&why));
     }
-    if them.devices > 0 {
-        let (joiner, host) = (them.name.clone(), us.name.clone());
-        let devices = them.devices;
-        return Err(refused(&JoinRefusal::JoinerHasDevices { joiner, devices, host }));
-    }
-    Ok(Verdict::TheyJoinUs)
+    Ok(if is_about_data { Verdict::TheyJoinUs } else { verdict })
+}
+
+/// Checks that the cluster that stays can take the counters of the related one that is given up.
+async fn check_merge<W: World>(
+    office: &Office<W>,
+    other: &Dialled<W>,
+    verdict: &Verdict,
+) -> Result<(), ApiError> {
+    let is_able = match verdict {
+        Verdict::WeJoinThem => {
+            let cluster = other.hello.cluster.unwrap_or_default();
+            let probe = Ask::Merge { cluster, step: MergeRequest::Fingerprints { from: u64::MAX } };
+            let answer = other.link.ask(&probe, ASK_MAX).await;
+            other.hello.feature_level >= MERGE_LEVEL
+                && !matches!(answer, Ok(Answer::No(Denial::Refused(_))))
+        }
+        Verdict::TheyJoinUs => {
+            let level = office.look(store::State::feature_level).await.ok_or_else(starting)?;
+            level.min(other.hello.feature_level) >= MERGE_LEVEL
+        }
+        Verdict::Ignore | Verdict::Refuse(_) => true,
+    };
+    let why = format!(
+        "both clusters have served the same devices, and their frame counters and events cannot \
+         be merged yet. In the cluster that stays, {FINISH_FIRST}"
+    );
+    if is_able { Ok(()) } else { Err(failed(&why)) }
 }
 
 /// Decides whether to retry after the node `host` has declined to admit the other node. If each

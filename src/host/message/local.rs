@@ -80,10 +80,11 @@ pub(crate) enum Local<R: AsyncRuntime> {
         target: String,
         /// The id of the cluster to join, as reported by the node at address `target`.
         cluster: Option<Id>,
-        /// Whether this node is allowed to discard its own registered devices in order to join the
-        /// other cluster.
+        /// Whether the operator has allowed this node to give up what it holds.
         discard_local: bool,
     },
+    /// Report how many frames the node has refused because their gateway is not registered.
+    CountRefused(OnceTx<R, u64>),
     /// Stop the node for the given reason.
     End(Ended),
     /// The response to an API call. This variant is for calls that this crate handles itself,
@@ -195,6 +196,9 @@ pub enum Ended {
     /// The node's cluster has permanently lost its quorum, so the node must restart and form a new
     /// cluster from its existing data.
     Recover,
+    /// The node must restart with the same storage, and merge its data into the cluster that it
+    /// then joins.
+    Merge,
 }
 
 /// A handle through which any task can stop the node and report the reason. If several tasks report

@@ -13,6 +13,7 @@ use cluster::identity::NodeKey;
 use minicbor::{Decode, Encode};
 use store::Id;
 
+use super::merge::{FingerprintPage, MergeRequest};
 use super::raft::{
     AppendAnswer, AppendForm, Ballot, SnapshotOpening, TransferForm, VoteAnswer, VoteForm,
 };
@@ -20,7 +21,7 @@ use super::recall::{Reach, Recollection};
 
 /// The oldest and the newest peer protocol version that this binary supports.
 pub(crate) const VERSIONS: (u32, u32) = (1, 1);
-/// Maximum length of the name, address and region in a [`Hello`], in bytes.
+/// Maximum length of each text in a [`Hello`], in bytes.
 const TEXT_MAX: usize = 512;
 
 /// The handshake message in which a node describes itself to a peer. A `Hello` is the first message
@@ -59,9 +60,8 @@ pub(crate) struct Hello {
     /// Number of members in the sender's cluster, including the sender; 0 if it has no cluster.
     #[n(8)]
     pub(crate) members: u32,
-    /// Number of devices registered in the sender's cluster. The `cluster join` command moves one
-    /// of two nodes into the other node's cluster. The device counts help to decide which of the
-    /// two nodes gives up its own cluster.
+    /// Number of devices registered in the sender's cluster. Older versions decide by this number
+    /// which of two nodes gives up its cluster.
     #[n(9)]
     pub(crate) devices: u64,
     /// True if the sender is about to move to another cluster. A node that is about to leave for
@@ -110,6 +110,17 @@ pub(crate) struct Hello {
     /// discovery (DNS, multicast, etcd or Kubernetes).
     #[n(18)]
     pub(crate) posture: Option<Posture>,
+    /// What the sender's cluster holds, as [`store::Holdings`] lists it. The value is `None` if the
+    /// sender has not loaded its state, or runs an older version.
+    #[n(19)]
+    pub(crate) holds: Option<String>,
+    /// Like `parent`, but also after the operator has let both clusters run side by side.
+    #[n(20)]
+    pub(crate) origin: Option<Id>,
+    /// The name of the member that the sender expected at this address, if a node with another key
+    /// has answered.
+    #[n(21)]
+    pub(crate) seeks: Option<String>,
 }
 
 /// The response to a [`Hello`].
@@ -234,12 +245,15 @@ pub(crate) enum Ask {
         to: u64,
     },
     /// Asks the other node to join the sender's cluster. The invited node accepts only if its own
-    /// cluster has no devices and no other members.
+    /// cluster has no other members, and holds nothing or may be given up.
     #[n(12)]
     Invite {
         /// Address of the node to ask for admission.
         #[n(0)]
         address: String,
+        /// `Some(true)` if the operator has confirmed that the invited node's data is set aside.
+        #[n(1)]
+        discard: Option<bool>,
     },
     /// Asks whether the other node's cluster would accept the sender as a member. A node sends this
     /// request before it leaves its current cluster.
@@ -253,6 +267,16 @@ pub(crate) enum Ask {
     /// request when it suspects that it has lost part of its own Raft log.
     #[n(15)]
     Recall,
+    /// One step of merging the sender's data into another cluster.
+    #[n(16)]
+    Merge {
+        /// The cluster that is meant.
+        #[n(0)]
+        cluster: Id,
+        /// What the sender asks for.
+        #[n(1)]
+        step: MergeRequest,
+    },
     /// Asks another member to perform one step of rotating the cluster cookie.
     #[n(60)]
     Cookie(#[n(0)] cluster::rotation::Step),
@@ -336,6 +360,12 @@ pub(crate) enum Answer {
     /// A summary of the responding node's Raft log, sent in response to [`Ask::Recall`].
     #[n(12)]
     Recalled(#[n(0)] Box<Recollection>),
+    /// The response to [`MergeRequest::Fingerprints`].
+    #[n(13)]
+    Fingerprints(#[n(0)] Box<FingerprintPage>),
+    /// The number of events that the cluster has taken from [`MergeRequest::Events`].
+    #[n(14)]
+    Merged(#[n(0)] u64),
     /// The response to [`Ask::Cookie`]. The node performs the requested step of the cookie
     /// rotation, and saves the result to disk before responding.
     #[n(60)]
@@ -477,7 +507,8 @@ impl Hello {
     /// Returns whether every string in this `Hello` is at most [`TEXT_MAX`] bytes long.
     pub(crate) fn is_sound(&self) -> bool {
         let region = self.region.as_deref().unwrap_or_default();
-        [&self.name, &self.address, region].iter().all(|text| text.len() <= TEXT_MAX)
+        let [holds, seeks] = [&self.holds, &self.seeks].map(|text| text.as_deref().unwrap_or(""));
+        [&self.name, &self.address, region, holds, seeks].iter().all(|text| text.len() <= TEXT_MAX)
     }
 
     /// Returns whether the sender's raft id differs from the expected id (`meant`).

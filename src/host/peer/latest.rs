@@ -114,6 +114,9 @@ mod tests {
             doubtful: false,
             parent: None,
             posture: None,
+            holds: None,
+            origin: None,
+            seeks: None,
         };
         Caller { key: NodeKey([2; 32]), hello: Arc::new(hello) }
     }

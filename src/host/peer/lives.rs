@@ -262,6 +262,9 @@ mod tests {
             doubtful: false,
             parent: None,
             posture: None,
+            holds: None,
+            origin: None,
+            seeks: None,
         }
     }
 

@@ -88,6 +88,8 @@ struct Standing<W: World> {
     callers: BTreeMap<NodeKey, String>,
     /// The addresses of non-member nodes that found this node through discovery.
     visitors: Heard,
+    /// When a member of another cluster last called here for a member with this node's name.
+    seeker: Option<(Instant, Contact)>,
     /// A peer's report that this node has lost Raft data, or `None` if there has been no such
     /// report. Losing Raft data means forgetting a vote or an acknowledged log entry.
     forgotten: Option<String>,
@@ -164,6 +166,7 @@ impl<W: World> Peers<W> {
             book: Book::default(),
             callers: BTreeMap::new(),
             visitors: Heard::default(),
+            seeker: None,
             forgotten: None,
             notes: BTreeMap::new(),
         };
@@ -448,6 +451,7 @@ impl<W: World> Peers<W> {
         }
         self.meet(key, hello, None);
         self.note_visitor(hello);
+        self.note_seeker(key, hello);
         if ours.doubtful && hello.cluster == ours.cluster {
             let mut standing = self.standing();
             if standing.callers.len() < CALLERS_MAX {

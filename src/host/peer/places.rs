@@ -10,8 +10,11 @@ use cluster::identity::NodeKey;
 use sabotage::Bug;
 
 use super::{Peers, Standing};
-use crate::message::peer::Hello;
+use crate::message::peer::{Contact, Hello};
 use crate::world::World;
+
+/// A member calls for a missing one every second, so a longer silence means that it has stopped.
+const SEEKER_LASTS: clock::Duration = clock::Duration::from_secs(5);
 
 impl<W: World> Standing<W> {
     /// Updates every peer link to use the latest known addresses of its member.
@@ -71,6 +74,32 @@ impl<W: World> Peers<W> {
         {
             standing.visitors.note(now, address);
         }
+    }
+
+    /// Returns the name of another member.
+    pub(super) fn name_of(&self, raft_id: u64) -> Option<String> {
+        self.standing().members.get(&raft_id).map(|known| known.contact.name.clone())
+    }
+
+    /// Records a member of another cluster that looks for a member with this node's name.
+    pub(super) fn note_seeker(&self, key: NodeKey, hello: &Hello) {
+        let (now, mut standing) = (self.now(), self.standing());
+        if hello.seeks.as_ref() == Some(&standing.hello.name)
+            && standing.hello.cluster.is_some()
+            && !standing.is_fellow(hello)
+            && let Some(raft_id) = hello.raft_id
+        {
+            let (name, address) = (hello.name.clone(), hello.address.clone());
+            standing.seeker =
+                Some((now, Contact { raft_id, key, name, address, boot: hello.boot }));
+        }
+    }
+
+    /// Returns a member of another cluster that keeps calling here for a member with this node's
+    /// name.
+    pub(crate) fn seeker(&self) -> Option<Contact> {
+        let (now, seeker) = (self.now(), self.standing().seeker.clone());
+        seeker.filter(|(at, _)| now.since(*at) < SEEKER_LASTS).map(|(_, contact)| contact)
     }
 
     /// Returns the addresses of the nodes outside this cluster that have recently discovered this

@@ -72,6 +72,7 @@ fn build<R: AsyncRuntime>(ask: Ask) {
         | Ask::Rows { .. }
         | Ask::Invite { .. }
         | Ask::MayJoin
+        | Ask::Merge { .. }
         | Ask::Lags
         | Ask::Cookie(_)
         | Ask::Recall => {}

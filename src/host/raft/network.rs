@@ -181,6 +181,8 @@ fn strange<R: AsyncRuntime>(answer: &Answer) -> RPCError<TypeConfig<R>> {
         | Answer::Alive(_)
         | Answer::Recalled(_)
         | Answer::Cookie(_)
+        | Answer::Fingerprints(_)
+        | Answer::Merged(_)
         | Answer::RowsLacking { .. } => RPCError::Network(NetworkError::from_string(text)),
     }
 }

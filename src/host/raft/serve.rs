@@ -105,6 +105,7 @@ impl<R: AsyncRuntime, D: Disk, M: Machine> Consensus<R, D, M> {
             | Ask::Rows { .. }
             | Ask::Invite { .. }
             | Ask::MayJoin
+            | Ask::Merge { .. }
             | Ask::Lags
             | Ask::Cookie(_)
             | Ask::Recall => return None,

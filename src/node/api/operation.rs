@@ -95,6 +95,7 @@ impl Operation {
                 | Self::Drain
                 | Self::EndDrain
                 | Self::RecoverCluster { .. }
+                | Self::JoinCluster { discard_local: true, .. }
                 | Self::BackUp { .. }
                 | Self::Locally(_)
         )
@@ -385,11 +386,9 @@ pub enum Operation {
     JoinCluster {
         /// The other node, as `name@host`, `name@host:port` or `host:port`.
         target: String,
-        /// Whether this node is allowed to join the other cluster even if that means discarding its
-        /// locally registered devices. The data of the discarded devices is archived on the node's
-        /// disk.
+        /// Whether this node may give up what it holds. Its data is archived on its disk.
         discard_local: bool,
-        /// If `true`, the target node must join this node's cluster, not the other way round. If
+        /// If `true`, the target node gives up what it holds and joins this node's cluster. If
         /// `false`, either node can end up joining the other node's cluster.
         attach: bool,
     },

@@ -31,14 +31,14 @@ const UNKNOWN: &str = "the outcome is not known";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
-    /// Form one cluster with another node. Whichever node has no devices joins the other node's
+    /// Form one cluster with another node. Whichever node holds nothing joins the other node's
     /// cluster. The joining node's previous data is archived.
     #[command(after_help = super::teach::CLUSTER_JOIN)]
     Join {
         /// The other node, given as name@host, name@host:port or host:port.
         node: String,
-        /// Join the other node's cluster even if devices are registered on this node. This node's
-        /// data is moved to an archive folder and is no longer used.
+        /// Join the other node's cluster even if this node holds data. Frame counters, sessions and
+        /// events of devices that both know come along. The rest is moved to an archive folder.
         #[arg(long)]
         discard_local: bool,
     },
@@ -162,7 +162,13 @@ pub(super) fn cluster(command: ClusterCommand, client: &Client, out: &Out) -> Re
 
 fn join(node: &str, discard_local: bool, client: &Client, out: &Out) -> Result<(), CliError> {
     let body = json!({"node": node, "discardLocal": discard_local});
+    let before = patiently(|| client.get("/api/v1/cluster"))?;
     let answer = patiently(|| client.post("/api/v1/cluster/join", &body))?;
+    if answer["state"] == json!("underway") && answer["node"] == before["name"] {
+        // Until its restart, this node is a voting member of the cluster that it gives up.
+        let joiner = answer["node"].as_str().unwrap_or_default();
+        return finish(JOINED, &wait_for(client, joiner, &before["clusterId"])?, out);
+    }
     await_join(&answer, client, out)
 }
 
@@ -172,7 +178,7 @@ pub(super) fn await_join(answer: &Value, client: &Client, out: &Out) -> Result<(
         return out.done(answer["message"].as_str().unwrap_or_default(), answer);
     }
     let joiner = answer["node"].as_str().unwrap_or_default().to_owned();
-    let info = wait_for(client, &joiner)?;
+    let info = wait_for(client, &joiner, &Value::Null)?;
     finish(JOINED, &info, out)
 }
 
@@ -198,12 +204,15 @@ fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, 
 }
 
 /// Shows the progress of a node that is joining the cluster, and returns when the node has become a
-/// voting member.
-fn wait_for(client: &Client, joiner: &str) -> Result<Value, CliError> {
+/// voting member of another cluster than `former`.
+fn wait_for(client: &Client, joiner: &str, former: &Value) -> Result<Value, CliError> {
     let mut progress = Progress { shown: String::new(), since: Instant::now() };
     let mut starts = false;
     loop {
         match client.get("/api/v1/cluster") {
+            Ok(info) if info["clusterId"] == *former => {
+                progress.show(&format!("{joiner} sets its data aside and joins"));
+            }
             Ok(info) => {
                 let all = info["members"].as_array().cloned().unwrap_or_default();
                 let found = all.iter().find(|one| one["name"] == json!(joiner));
@@ -223,7 +232,11 @@ fn wait_for(client: &Client, joiner: &str) -> Result<Value, CliError> {
             }
             Err(CliError::Refused { status: 503, .. }) => {
                 starts = true;
-                progress.show(&format!("{joiner} restarts"));
+                let health = client.get("/api/v1/health").unwrap_or_default();
+                match health["reason"].as_str().filter(|why| why.contains(host::service::MERGING)) {
+                    Some(why) => progress.show(why),
+                    None => progress.show(&format!("{joiner} restarts")),
+                }
             }
             Err(CliError::Refused { status: 401, .. }) => {
                 let text = "this node now belongs to another cluster, which has its own users. \

@@ -22,8 +22,8 @@ pub(super) const CLUSTER_JOIN: &str = "\
   tern cluster join n1@10.0.0.1            on either node; the empty one joins
   tern cluster join n1@10.0.0.1:6370       if n1 has another peer port than 6369
 Both nodes need the same cookie: see `tern cluster cookie`. Nothing is deleted: the joining node
-keeps its former data in data.pre-join-.. in its data folder. A node with devices joins only with
---discard-local.";
+keeps its former data in data.pre-join-.. in its data folder. A node that holds anything, be it one
+gateway or a changed password, joins only with --discard-local.";
 
 pub(super) const CLUSTER_SET: &str = "\
   tern cluster set                     shows the settings

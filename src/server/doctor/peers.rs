@@ -304,7 +304,7 @@ fn clusters(greeted: &[(&Target, &Greeted)]) -> Option<Finding> {
     Some(Verdict::failure_if(target.is_needed).of(
         "cluster",
         format!("{first} and {other} belong to different clusters"),
-        "if they shall be one, run `tern cluster join NAME@HOST` on the node that has no devices; \
+        "if they shall be one, run `tern cluster join NAME@HOST` on the node that holds nothing; \
          if not, take the address out of the settings",
     ))
 }

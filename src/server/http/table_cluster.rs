@@ -39,9 +39,9 @@ struct AttachNode {
 struct JoinNode {
     /// The other node, as `name@host`, `name@host:port` or `host:port`.
     node: String,
-    /// Set this field to true to let this node join another cluster even though it has registered
-    /// devices. Otherwise, a node with devices refuses to join. This node's devices are not copied
-    /// to the cluster that it joins. This node's old data is archived, not deleted.
+    /// Set this field to true to let this node join another cluster even though it holds data.
+    /// Frame counters, sessions and events of devices that both know come along. This node's old
+    /// data is archived, not deleted.
     discard_local: bool,
 }
 
@@ -151,7 +151,7 @@ fn members() -> Vec<Route> {
         route(
             Post,
             "/api/v1/cluster/join",
-            "Form one cluster with another node; one without devices sets its data aside.",
+            "Form one cluster with another node; one that holds nothing sets its data aside.",
             Some(schema::<JoinNode>),
             done,
             |p| {

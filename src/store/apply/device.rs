@@ -19,13 +19,13 @@ use crate::{Event, Id, Put, Refusal, Reply, State};
 const FIRST_JOIN_NONCE: JoinNonce = JoinNonce(1);
 
 impl RetiredNumbers {
-    fn of(session: &DeviceSession) -> Self {
+    pub(crate) fn of(session: &DeviceSession) -> Self {
         let (n, a) = (session.n_f_cnt_down, session.a_f_cnt_down);
         Self { n_next: n.next, n_epoch: n.home_epoch, a_next: a.next, a_epoch: a.home_epoch }
     }
 
     /// Returns the field-by-field maximum of the counters in `self` and `other`.
-    fn max(self, other: Self) -> Self {
+    pub(crate) fn max(self, other: Self) -> Self {
         Self {
             n_next: self.n_next.max(other.n_next),
             n_epoch: self.n_epoch.max(other.n_epoch),
@@ -228,7 +228,12 @@ impl State {
 
     /// Writes an `ack` event with `acknowledged: false` for each confirmed downlink that the device
     /// can no longer acknowledge.
-    fn write_lost(&mut self, dev_eui: DevEui, lost: Vec<Confirmation>, applied: &mut Applied) {
+    pub(super) fn write_lost(
+        &mut self,
+        dev_eui: DevEui,
+        lost: Vec<Confirmation>,
+        applied: &mut Applied,
+    ) {
         let Some(device) = self.devices.get(&dev_eui).filter(|_| !lost.is_empty()).cloned() else {
             return;
         };
@@ -248,8 +253,10 @@ impl State {
     pub(super) fn retire_sessions(&mut self, dev_eui: DevEui) {
         let Some(device) = self.devices.get(&dev_eui) else { return };
         let Some(session) = device.session.as_ref() else { return };
-        let key = (dev_eui, session.dev_addr);
-        let numbers = RetiredNumbers::of(session);
+        self.retire((dev_eui, session.dev_addr), RetiredNumbers::of(session));
+    }
+
+    pub(super) fn retire(&mut self, key: (DevEui, lorawan::DevAddr), numbers: RetiredNumbers) {
         // A device that rejoins over the air might get the same DevAddr as before, with downlink
         // frame counters that start at 0 again. Keep the higher counters. An operator might later
         // reactivate the earlier session's keys, and those keys must not reuse a counter.

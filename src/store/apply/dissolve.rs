@@ -7,14 +7,15 @@
 
 use super::Decision;
 use crate::levels::lacking;
-use crate::limits::DISSOLVE_LEVEL;
+use crate::limits::{DISSOLVE_LEVEL, MERGE_LEVEL};
 use crate::{Command, Refusal, Reply, State};
 
 impl State {
-    /// Returns `true` if no user has stored or changed any data in the cluster. An unused cluster
-    /// contains only its member list, the initial admin user and the initial tenant. If the initial
-    /// admin user or the initial tenant has been edited, the result is `false`.
-    pub fn is_unused(&self) -> bool {
+    /// Returns whether the cluster holds nothing, by the rule of its feature level.
+    fn is_unused(&self) -> bool {
+        if self.core.feature_level >= MERGE_LEVEL {
+            return self.holdings().is_empty();
+        }
         let is_as_founded = self.users.len() == 1
             && self.tenants.len() == 1
             && self.users.values().all(|one| one.generation == 0)

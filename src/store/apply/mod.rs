@@ -23,6 +23,7 @@ mod import;
 mod join;
 mod late;
 mod members;
+mod merge;
 mod network;
 mod people;
 mod queue;
@@ -324,6 +325,8 @@ impl State {
             C::Settled { node, index } => self.settle(*node, *index),
             C::SetClusterSettings(settings) => self.set_cluster_settings(settings),
             C::Dissolve { into, members } => self.dissolve(into, *members),
+            C::MergeDevices(devices) => self.merge_devices(devices, applied),
+            C::MergeEvents { merges, rows } => self.merge_events(*merges, rows, applied),
         }
     }
 

@@ -12,6 +12,7 @@ mod groups;
 mod import;
 mod item_outcomes;
 mod late;
+mod merge;
 mod model;
 mod mqtt_limits;
 mod registry;

@@ -139,7 +139,9 @@ impl<W: World> Shared<W> {
         let is_meant = self.whom.key().is_none_or(|expected| expected == peer);
         let greeting = self.greetings.fetch_add(1, Ordering::Relaxed);
         let to = self.whom.raft_id().filter(|_| is_meant);
-        let ours = Hello { connection: Some((self.number, greeting)), to, ..self.peers.hello() };
+        let seeks = self.whom.raft_id().filter(|_| !is_meant).and_then(|id| self.peers.name_of(id));
+        let connection = Some((self.number, greeting));
+        let ours = Hello { connection, to, seeks, ..self.peers.hello() };
         let mut out = BytesMut::new();
         sealer.seal(&encode(&ours), &mut out);
         writer.write_all(&out).await.map_err(|error| text(&error))?;

@@ -233,7 +233,7 @@ pub(super) const FIELDS: &[(&str, &str, &str)] = &[
     ("force", "true or false", "Whether to go on without the members that are away."),
     ("acceptDataLoss", "true or false", "Must be true: what only the lost nodes knew is gone."),
     ("confirm", "true or false", "Must be true: the data of the other node is set aside."),
-    ("discardLocal", "true or false", "The devices of this node may be set aside."),
+    ("discardLocal", "true or false", "What this node holds may be set aside."),
     ("disk", "list of objects", "The disk with the data folder: `id`, `size_kb`, `percent_used`."),
     ("endSessions", "true or false", "All devices must activate again."),
     ("flushQueue", "true or false", "First delete the downlinks that wait."),

@@ -1,0 +1,115 @@
+//! Lets a node that has lost its data folder take its old place.
+//!
+//! The first node of a cluster has no `cluster.join`, so with an empty folder it founds a cluster
+//! of its own. Its former fellows keep calling at its address, prove the cookie, and name the
+//! member that they look for. If that is this node's name, the node stops being ready. If its
+//! cluster also holds nothing, the cluster dissolves and the node joins the caller's. A node that
+//! holds data, or was told to stay alone, is never moved.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use clock::Duration;
+use store::{Command, RequestId, State};
+
+use crate::desk::{FrontDesk, Office};
+use crate::discovery::Subject;
+use crate::lookout::{is_apart, move_to};
+use crate::message::local::Local;
+use crate::message::peer::{Answer, Ask, Contact, Denial};
+use crate::peer::Peers;
+use crate::runtime::{AsyncRuntime, once};
+use crate::world::World;
+
+/// How often a node that holds nothing checks whether a cluster calls for it.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How often a node that holds data does so, only to warn.
+const WARN_EVERY: Duration = Duration::from_secs(5);
+/// Timeout for asking the caller whether it would admit this node.
+const ASK_MAX: Duration = Duration::from_secs(4);
+
+/// Tells the operator that another cluster misses a member with this node's name.
+pub(crate) fn advice(Contact { name, address, .. }: &Contact) -> String {
+    format!(
+        "{name} belongs to another cluster and calls here for a member with this node's name, so \
+         this node has probably lost its data folder. While it holds nothing, it takes its old \
+         place as soon as that cluster has a majority. Otherwise run `tern cluster join \
+         {address}` here, or `tern cluster remove` for this node there"
+    )
+}
+
+/// The part of the replicated state that decides whether the node may move.
+struct Content {
+    is_empty: bool,
+    members: u32,
+    dissolved_into: Option<String>,
+}
+
+fn content_of(state: &State) -> Content {
+    Content {
+        is_empty: state.holdings().is_empty(),
+        members: u32::try_from(state.live_members().count()).unwrap_or(u32::MAX),
+        dissolved_into: state.dissolved_into().map(str::to_owned),
+    }
+}
+
+/// Watches for a cluster that calls for this node, and moves the node when its cluster has
+/// dissolved, for whatever reason.
+pub(crate) async fn watch<W: World>(desk: Arc<FrontDesk<W>>, office: Arc<Office<W>>) {
+    let peers = &desk.peers;
+    while let Some(content) = office.look(content_of).await {
+        let Content { is_empty, members, dissolved_into } = content;
+        if let Some(target) = dissolved_into {
+            report_refused(&desk, &office).await;
+            return move_to(peers, &office, target).await;
+        }
+        let is_founded = members > 0;
+        if let Some(seeker) = peers.seeker().filter(|_| is_founded && !peers.hello().joining) {
+            peers.note("sought".to_owned(), |_| tracing::warn!("{}", advice(&seeker)));
+            if is_empty && !is_apart(peers.world()) {
+                office.left.store(true, Ordering::Relaxed);
+                if dissolve(peers, &office, seeker, members).await {
+                    continue;
+                }
+            }
+        }
+        W::Runtime::sleep(if is_empty || !is_founded { LOOK_EVERY } else { WARN_EVERY }).await;
+    }
+}
+
+/// Ends this cluster if the caller's would admit this node. Returns whether it has ended. The log
+/// refuses the end if anybody has stored something meanwhile.
+async fn dissolve<W: World>(
+    peers: &Peers<W>,
+    office: &Office<W>,
+    seeker: Contact,
+    members: u32,
+) -> bool {
+    let Ok(other) = peers.dial(&seeker.address, Some(seeker.key)).await else { return false };
+    let answer = other.link.ask(&Ask::MayJoin, ASK_MAX).await;
+    if let Ok(Answer::No(Denial::Because(why))) = &answer {
+        peers.note(format!("old place: {why}"), |count| {
+            tracing::warn!(reason = %why, count, "this node cannot take its old place yet");
+        });
+    }
+    let mut request = [0; 16];
+    request.copy_from_slice(&peers.world().seed()[..16]);
+    let command = Command::Dissolve { into: seeker.address, members };
+    answer == Ok(Answer::Yes)
+        && office.decide(RequestId(request), command).await == Some(store::Reply::Done)
+}
+
+/// Stops taking frames, and tells how many the empty node has had to refuse.
+async fn report_refused<W: World>(desk: &FrontDesk<W>, office: &Office<W>) {
+    let (to, counted) = once::<W::Runtime, _>();
+    office.local.push(Local::Input(node::Input::Halt { halted: true }));
+    office.local.push(Local::CountRefused(to));
+    if let Ok(frames @ 1..) = counted.await {
+        let text = format!(
+            "frames that gateways sent to this node while it was an empty server of its own are \
+             lost, unless another node got them, too: {frames}"
+        );
+        tracing::error!("{text}");
+        desk.board.advise(Subject::Refused, Some(text));
+    }
+}

@@ -1,0 +1,124 @@
+//! Lists what a cluster holds beyond what its founding created. A cluster that holds nothing may be
+//! set aside without asking anybody.
+
+use core::fmt;
+
+use crate::State;
+use crate::state::Core;
+
+/// What would be lost if a cluster's data were set aside. Displays as a list for operators, such as
+/// `2 gateways, 1 MQTT account`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Holdings {
+    /// Kinds of objects with their numbers, none of them 0.
+    counted: Vec<(usize, &'static str)>,
+    uncounted: Vec<&'static str>,
+}
+
+impl Holdings {
+    /// Returns whether the cluster is as it was founded.
+    pub fn is_empty(&self) -> bool {
+        self.counted.is_empty() && self.uncounted.is_empty()
+    }
+}
+
+impl fmt::Display for Holdings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counted = self.counted.iter().map(|(count, noun)| match count {
+            1 => format!("1 {noun}"),
+            _ => format!("{count} {noun}s"),
+        });
+        let uncounted = self.uncounted.iter().map(|text| (*text).to_owned());
+        f.write_str(&counted.chain(uncounted).collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl State {
+    /// Returns what this cluster holds. The time does not depend on the size of the state.
+    pub fn holdings(&self) -> Holdings {
+        // No `..` in these patterns: whoever adds a field must decide whether it counts.
+        let Self {
+            core,
+            members: _,
+            tenants,
+            tenant_users,
+            users,
+            api_keys,
+            mqtt_accounts,
+            applications,
+            device_profiles,
+            devices,
+            gateways,
+            retired,
+            client_sessions,
+            messages,
+            retained,
+            wills,
+            replies: _,
+            events,
+            index: _,
+        } = self;
+        let (is_first_user, is_first_tenant) = self.is_as_founded();
+        let counted = [
+            (devices.len(), "device"),
+            (gateways.len(), "gateway"),
+            (applications.len(), "application"),
+            (device_profiles.len(), "device profile"),
+            (if is_first_tenant { 0 } else { tenants.len() }, "tenant"),
+            (if is_first_user { 0 } else { users.len() }, "user"),
+            (tenant_users.len(), "tenant user"),
+            (api_keys.len(), "API key"),
+            (mqtt_accounts.len(), "MQTT account"),
+            (client_sessions.len(), "MQTT session"),
+            (messages.len(), "queued MQTT message"),
+            (retained.len(), "retained message"),
+            (wills.len(), "will"),
+        ];
+        let uncounted = [
+            (events.first < events.next, "events"),
+            (!retired.is_empty(), "frame counters of ended sessions"),
+        ];
+        let uncounted = uncounted.into_iter().chain(core.holdings());
+        Holdings {
+            counted: counted.into_iter().filter(|(count, _)| *count > 0).collect(),
+            uncounted: uncounted.filter_map(|(is_held, text)| is_held.then_some(text)).collect(),
+        }
+    }
+
+    /// Returns whether the only user, and whether the only tenant, is the one from the founding.
+    /// Both were created by one log entry, so a replacement of either is the younger of the two.
+    fn is_as_founded(&self) -> (bool, bool) {
+        let user = self.users.values().next().filter(|_| self.users.len() == 1);
+        let tenant = self.tenants.values().next().filter(|_| self.tenants.len() == 1);
+        let created = [user.map(|one| one.created_at), tenant.map(|one| one.created_at)];
+        let founded_at = created.into_iter().flatten().min();
+        (
+            user.is_some_and(|one| one.generation == 0 && Some(one.updated_at) == founded_at),
+            tenant.is_some_and(|one| Some(one.updated_at) == founded_at),
+        )
+    }
+}
+
+impl Core {
+    fn holdings(&self) -> [(bool, &'static str); 2] {
+        let Self {
+            cluster,
+            settings,
+            applied: _,
+            now: _,
+            ticks: _,
+            feature_level: _,
+            last_fence: _,
+            last_message: _,
+            last_reply: _,
+            // A device that has used an epoch or a JoinNonce has also left events.
+            epoch_floor: _,
+            join_nonce_floor: _,
+            copied_at: _,
+            dissolved_into: _,
+            event_merges: _,
+        } = self;
+        let is_restored = cluster.as_ref().is_some_and(|cluster| cluster.parent.is_some());
+        [(settings.is_some(), "cluster settings"), (is_restored, "restored or recovered data")]
+    }
+}

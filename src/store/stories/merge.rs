@@ -1,0 +1,164 @@
+//! Tests the return of a recovered cluster's counters, nonces, sessions and events into the cluster
+//! from which it was made.
+
+use mac::UplinkReply;
+
+use super::*;
+use crate::{Event, EventRow, Renewal, SKIPPED_MIN};
+
+/// Returns a cluster with an ABP session and root keys, and a cluster recovered from it.
+fn forked(end_sessions: bool) -> (Log, Log) {
+    let mut old = Log::with_session();
+    let (nwk_key, app_key) = (sealed(9), None);
+    old.done(Command::SetDeviceKeys { dev_eui: DEVICE, must_exist: None, nwk_key, app_key });
+    old.ask(accept(AcceptUplink { confirmed: true, ..uplink(8) }));
+    let mut new = old.clone();
+    new.state.renew(&Renewal { cluster: id(77), end_sessions, ..Renewal::default() }).unwrap();
+    new.pass(10);
+    old.pass(20);
+    (old, new)
+}
+
+fn devices_of(log: &Log) -> Command {
+    Command::MergeDevices(log.state.devices_to_merge().collect())
+}
+
+fn events(merges: u64, rows: &[EventRow]) -> Command {
+    Command::MergeEvents { merges, rows: rows.to_vec() }
+}
+
+fn is_accepted(log: &mut Log, uplink: AcceptUplink) -> bool {
+    matches!(log.ask(accept(uplink)).0, Reply::Uplink(UplinkReply::Accepted { .. }))
+}
+
+/// Lets the device join with `dev_nonce`, and returns the epoch of its new session.
+fn rejoin(log: &mut Log, dev_nonce: u16) -> SessionEpoch {
+    let next = log.device().keys.as_ref().unwrap().next_join_nonce.0;
+    let (dev_addr, received_at) = (DevAddr::from_u32(dev_nonce.into()), wall(log.now));
+    let request = AcceptJoin { dev_addr, received_at, ..join(dev_nonce, next) };
+    log.ask(Command::AcceptJoin(Box::new(request)));
+    log.device().pending_session.as_ref().unwrap().epoch
+}
+
+#[test]
+fn counters_take_the_higher_value_and_a_second_merge_changes_nothing() {
+    let (mut old, mut new) = forked(false);
+    assert!(is_accepted(&mut new, uplink(9)));
+    old.done(devices_of(&new));
+    let counter = old.session().n_f_cnt_down;
+    assert_eq!((counter.next, counter.grant), (new.session().n_f_cnt_down.next, None));
+    assert!(counter.next > SKIPPED_MIN);
+    assert!(!is_accepted(&mut old, uplink(9)), "no replay of what the other cluster took");
+    assert!(is_accepted(&mut old, uplink(10)));
+    let before = old.device().clone();
+    old.done(devices_of(&new));
+    assert_eq!(*old.device(), before);
+}
+
+#[test]
+fn a_range_that_the_other_cluster_may_have_used_is_withdrawn() {
+    let (mut old, _) = forked(false);
+    let twin = old.clone();
+    old.done(devices_of(&twin));
+    let counter = old.session().n_f_cnt_down;
+    assert_eq!((counter.next, counter.grant), (twin.session().n_f_cnt_down.next, None));
+}
+
+#[test]
+fn a_muted_session_does_not_mute_the_other_cluster() {
+    let (mut old, new) = forked(true);
+    let before = old.session().n_f_cnt_down;
+    old.done(devices_of(&new));
+    assert_eq!(old.session().n_f_cnt_down, before);
+}
+
+#[test]
+fn a_device_that_joined_the_other_cluster_keeps_its_session_and_its_nonces() {
+    for has_spoken in [false, true] {
+        let (mut old, mut new) = forked(false);
+        let session_epoch = rejoin(&mut new, 7);
+        if has_spoken {
+            assert!(is_accepted(&mut new, AcceptUplink { session_epoch, ..uplink(0) }));
+        }
+        old.done(devices_of(&new));
+        assert_eq!(old.device().keys, new.device().keys);
+        assert_eq!(old.device().pending_session.is_none(), has_spoken);
+        let session_epoch = old.device().last_epoch;
+        old.done(devices_of(&new));
+        assert!(is_accepted(&mut old, AcceptUplink { session_epoch, ..uplink(1) }));
+        assert_eq!(old.session().dev_addr, DevAddr::from_u32(7));
+        assert!(old.session().n_f_cnt_down.next > u32::from(has_spoken));
+    }
+}
+
+#[test]
+fn a_session_that_this_cluster_has_ended_or_replaced_stays_so() {
+    let (mut old, mut new) = forked(false);
+    assert!(is_accepted(&mut new, uplink(9)));
+    let mut deactivated = old.clone();
+    deactivated.done(Command::Deactivate(DEVICE));
+    deactivated.done(devices_of(&new));
+    assert_eq!(deactivated.device().session, None);
+    deactivated.done(activate(ADDRESS, 0));
+    assert_eq!(deactivated.session().n_f_cnt_down.next, new.session().n_f_cnt_down.next);
+
+    let session_epoch = rejoin(&mut new, 7);
+    assert!(is_accepted(&mut new, AcceptUplink { session_epoch, ..uplink(0) }));
+    let session_epoch = rejoin(&mut old, 8);
+    assert!(is_accepted(&mut old, AcceptUplink { session_epoch, ..uplink(0) }));
+    old.done(devices_of(&new));
+    assert_eq!(old.session().dev_addr, DevAddr::from_u32(8));
+    assert!(old.state.is_nonce_used(DEVICE, JOIN_EUI, DevNonce(8)));
+}
+
+#[test]
+fn a_device_that_is_registered_later_goes_on_from_the_merged_counters() {
+    let (_, mut new) = forked(false);
+    rejoin(&mut new, 7);
+    let mut other = Log::founded();
+    other.done(devices_of(&new));
+    assert_eq!(other.state.device_count(), 0);
+    other.done(Command::PutDevice(Box::new(create(device(DEVICE)))));
+    other.done(activate(ADDRESS, 0));
+    assert_eq!(other.session().n_f_cnt_down.next, new.session().n_f_cnt_down.next);
+    assert_eq!(
+        other.state.core.join_nonce_floor,
+        new.device().keys.as_ref().unwrap().next_join_nonce
+    );
+}
+
+#[test]
+fn merged_events_keep_their_ids_and_buffered_frames_become_events_once() {
+    let (mut old, mut new) = forked(false);
+    let rows: Vec<_> = [9, 11].iter().flat_map(|n| new.ask(accept(uplink(*n))).1.rows).collect();
+    old.done(devices_of(&new));
+    let merged = old.done(events(0, &rows)).rows;
+    assert!(
+        merged.iter().map(|row| (row.id, row.time)).eq(rows.iter().map(|row| (row.id, row.time)))
+    );
+    assert!(merged.iter().all(|row| matches!(&row.event, Event::Up(up) if up.late)));
+    groups::through_a_snapshot(&mut old);
+    old.refused(events(0, &rows));
+    for (f_cnt, is_new) in [(9, false), (10, true), (11, false)] {
+        assert_eq!(is_accepted(&mut old, AcceptUplink { late: true, ..uplink(f_cnt) }), is_new);
+    }
+}
+
+#[test]
+fn a_downlink_that_the_other_cluster_has_delivered_leaves_the_queue() {
+    let (mut old, mut new) = forked(false);
+    old.done(enqueue(item(1, true, 3)));
+    old.done(enqueue(item(2, true, 3)));
+    let row = new.ask(accept(uplink(9))).1.rows.remove(0);
+    let event = Event::Ack { queue_item_id: id(1), acknowledged: true, f_cnt_down: 5_000 };
+    old.done(events(0, &[EventRow { event, ..row }]));
+    assert!(old.device().queue.iter().map(|item| item.id).eq([id(2)]));
+}
+
+#[test]
+fn nothing_is_merged_before_the_upgrade_is_finished() {
+    let (mut old, new) = forked(false);
+    old.state.core.feature_level = crate::limits::MERGE_LEVEL - 1;
+    old.refused(devices_of(&new));
+    old.refused(events(0, &[]));
+}
