@@ -216,7 +216,9 @@ impl DataFolder {
     ///
     /// * Errors: the file cannot be read, or other users can read it.
     pub fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        read_secret(&self.path.join(file_of(what)))
+        // Buffered uplinks are bounded by `storage.hold`, not by the size of a secret.
+        let limit = if what == Kept::Frames { u64::MAX } else { SECRET_BYTES_MAX };
+        read_private(&self.path.join(file_of(what)), limit)
     }
 
     /// Durably writes a secret to a separate file, outside the database. Passing `None` deletes the
@@ -284,8 +286,13 @@ impl DataFolder {
     /// * Returns the path of the new folder.
     pub fn set_aside(&self, why: &str) -> Result<PathBuf, DataError> {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-        let seconds = since.map_or(0, |since| since.as_secs());
-        let aside = self.path.join(format!("data.{why}-{seconds}"));
+        let mut seconds = since.map_or(0, |since| since.as_secs());
+        let named = |seconds: u64| self.path.join(format!("data.{why}-{seconds}"));
+        // A rename would replace what was set aside under the same time before.
+        while named(seconds).join(STORAGE_FILE).exists() {
+            seconds += 1;
+        }
+        let aside = named(seconds);
         let error = |source| DataError::Folder { path: aside.clone(), source };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&aside).map_err(error)?;
         for file in [PASSWORD_FILE, file_of(Kept::DataKey), STORAGE_FILE] {
@@ -362,6 +369,10 @@ fn is_opened_by_mount(path: &Path, file: &fs::Metadata) -> bool {
 /// Reads a secret file, and fails if anyone other than the file's owner has access to it. Returns
 /// `None` if the file does not exist.
 pub(crate) fn read_secret(path: &Path) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+    read_private(path, SECRET_BYTES_MAX)
+}
+
+fn read_private(path: &Path, limit: u64) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
     let mut file = match File::open(path) {
         Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other?,
@@ -375,7 +386,7 @@ pub(crate) fn read_secret(path: &Path) -> io::Result<Option<Zeroizing<Vec<u8>>>>
         return Err(io::Error::other(format!("others may read {path}: chmod 600 {path}")));
     }
     let mut bytes = Zeroizing::new(Vec::new());
-    (&mut file).take(SECRET_BYTES_MAX).read_to_end(&mut bytes)?;
+    (&mut file).take(limit).read_to_end(&mut bytes)?;
     Ok(Some(bytes))
 }
 
@@ -500,6 +511,18 @@ mod tests {
         assert_eq!(fs::read(aside.join(STORAGE_FILE)).unwrap(), b"x");
         assert_eq!(fs::read(aside.join("data.key")).unwrap(), [7; 32]);
         assert!(!data.has_data() && data.kept(Kept::NodeKey).unwrap().is_some());
+        fs::write(path.join(STORAGE_FILE), b"y").unwrap();
+        assert_ne!(data.set_aside("pre-join").unwrap(), aside, "within the same second");
+        assert_eq!(fs::read(aside.join(STORAGE_FILE)).unwrap(), b"x");
+        fs::remove_dir_all(path).unwrap();
+    }
+
+    #[test]
+    fn many_buffered_frames_are_read_back_whole() {
+        let path = folder("frames");
+        let (data, frames) = (DataFolder::open(&path).unwrap(), vec![7; 1 << 20]);
+        data.keep(Kept::Frames, Some(&frames)).unwrap();
+        assert_eq!(data.kept(Kept::Frames).unwrap().unwrap().len(), frames.len());
         fs::remove_dir_all(path).unwrap();
     }
 }
