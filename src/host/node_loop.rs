@@ -46,8 +46,8 @@ pub(crate) struct NodeLoop<W: World> {
     pub(crate) local: Mailbox<W::Runtime, Local<W::Runtime>>,
     pub(crate) events: Rx<W::Runtime, Event<W::Runtime>>,
     pub(crate) streams: StreamInputs<OnceTx<W::Runtime, ()>>,
-    /// Whether another thread is decoding a snapshot. The next call of the log waits for that.
-    pub(crate) is_restoring: bool,
+    /// Where the log waits while another thread decodes a snapshot. Its next call waits, too.
+    pub(crate) restoring: Option<OnceTx<W::Runtime, Result<(), MachineError>>>,
     pub(crate) told: Mailbox<W::Runtime, Told<W::Runtime>>,
     /// Reply channels for pending membership commands, keyed by request id.
     pub(crate) decisions: BTreeMap<RequestId, OnceTx<W::Runtime, Reply>>,
@@ -90,12 +90,12 @@ impl<W: World> NodeLoop<W> {
             }
             Call::Restore { chunks, answer: to } => {
                 // Decoding a large state takes seconds, in which the node goes on with the old one.
-                self.is_restoring = true;
+                self.restoring = Some(to);
                 let local = self.local.clone();
                 detach::<W::Runtime>(async move {
                     let read = W::Runtime::spawn_blocking(move || read_state(chunks)).await;
-                    let read = read.unwrap_or_else(|e| Err(MachineError { text: e.to_string() }));
-                    local.push(Local::Restored(read.map(Box::new), to));
+                    let read = read.unwrap_or_else(|error| Err(error.to_string()));
+                    local.push(Local::Restored(read.map(Box::new)));
                 });
                 true
             }
@@ -103,12 +103,9 @@ impl<W: World> NodeLoop<W> {
     }
 
     /// Installs a snapshot that has been decoded, and lets the log go on.
-    pub(crate) fn install(
-        &mut self,
-        read: Result<Box<State>, MachineError>,
-        to: OnceTx<W::Runtime, Result<(), MachineError>>,
-    ) {
-        self.is_restoring = false;
+    pub(crate) fn install(&mut self, read: Result<Box<State>, String>) {
+        let Some(to) = self.restoring.take() else { return };
+        let read = read.map_err(|text| MachineError { text });
         let old = self.node.state().clone();
         answer::<W::Runtime, _>(to, read.and_then(|state| self.restore(*state)));
         // Freeing a large state takes long, too.
@@ -466,11 +463,11 @@ impl Chunks for Frozen {
     }
 }
 
-fn read_state(chunks: StoredChunks) -> Result<State, MachineError> {
+fn read_state(chunks: StoredChunks) -> Result<State, String> {
     let mut builder = SnapshotBuilder::default();
     for chunk in chunks {
-        let chunk = chunk.map_err(|error| MachineError { text: error.to_string() })?;
-        builder.feed(&chunk).map_err(|error| MachineError { text: error.to_string() })?;
+        let chunk = chunk.map_err(|error| error.to_string())?;
+        builder.feed(&chunk).map_err(|error| error.to_string())?;
     }
-    builder.finish().map_err(|error| MachineError { text: error.to_string() })
+    builder.finish().map_err(|error| error.to_string())
 }

@@ -322,7 +322,7 @@ impl<W: World> Member<W> {
             local: local.clone(),
             events,
             streams: crate::stream_inputs::StreamInputs::new(),
-            is_restoring: false,
+            restoring: None,
             told: told_in.clone(),
             decisions: BTreeMap::new(),
             drains: Vec::new(),

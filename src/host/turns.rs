@@ -66,7 +66,7 @@ impl<W: World> NodeLoop<W> {
     /// shut down.
     async fn wait(&mut self) -> bool {
         let deadline = self.node.poll_timeout().map_or(NO_DEADLINE, |(at, _)| at);
-        let (calls, is_restoring) = (&mut self.calls_of_log, self.is_restoring);
+        let (calls, is_restoring) = (&mut self.calls_of_log, self.restoring.is_some());
         let next = W::Runtime::select4(
             async move { if is_restoring { pending().await } else { calls.recv().await } },
             self.events.recv(),
@@ -110,7 +110,7 @@ impl<W: World> NodeLoop<W> {
     }
 
     fn take_decisions(&mut self) -> bool {
-        while !self.is_restoring
+        while self.restoring.is_none()
             && let Ok(call) = self.calls_of_log.try_recv()
         {
             let is_apply = matches!(call, Call::Apply { .. });
@@ -154,7 +154,7 @@ impl<W: World> NodeLoop<W> {
                     self.unheard.fetch_sub(1, Ordering::Relaxed);
                     self.handle(Input::Peer { from, bytes });
                 }
-                Local::Restored(read, to) => self.install(read, to),
+                Local::Restored(read) => self.install(read),
                 Local::Look(look) => look(self.node.state()),
                 Local::Join { target, cluster, discard_local } => {
                     self.leave_for(target, cluster, discard_local);

@@ -241,9 +241,6 @@ impl SnapshotReader {
                 let next = Place::ClientSessions(None);
                 section!(fill_values, gateways, GATEWAY, after, Gateways, next)
             }
-            Place::ClientSessions(_) if sabotage::planted(Bug::SessionNotInSnapshot) => {
-                Place::Messages(None)
-            }
             Place::ClientSessions(after) => {
                 let key = fill(&state.client_sessions, after.clone(), piece, |_, session, out| {
                     let session = session_parts::head(state, session);
@@ -522,7 +519,10 @@ impl State {
     /// and later changes to the state do not affect the snapshot.
     #[must_use]
     pub fn snapshot(&self) -> SnapshotReader {
-        let state = Self { index: Index::default(), ..self.clone() };
+        let mut state = Self { index: Index::default(), ..self.clone() };
+        if sabotage::planted(Bug::SessionNotInSnapshot) {
+            state.client_sessions.clear();
+        }
         SnapshotReader {
             state,
             place: Place::Header,

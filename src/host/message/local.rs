@@ -15,7 +15,6 @@ use store::{Id, Proposal, Reply, RequestId, State};
 
 use super::peer::Answer;
 use crate::mailbox::Mailbox;
-use crate::raft::MachineError;
 use crate::runtime::{AsyncRuntime, OnceTx, WatchSender, WatchTx};
 
 /// A committed log entry.
@@ -70,8 +69,8 @@ pub(crate) enum Local<R: AsyncRuntime> {
         /// The message, in an encoding that only [`node::Node`] reads.
         bytes: Bytes,
     },
-    /// A snapshot has been decoded. The log waits at the channel until it is installed.
-    Restored(Result<Box<State>, MachineError>, OnceTx<R, Result<(), MachineError>>),
+    /// A snapshot has been decoded. An error says why it is unreadable.
+    Restored(Result<Box<State>, String>),
     /// Call this function with the current replicated state.
     Look(Box<dyn FnOnce(&State) + Send>),
     /// Archive this node's current data, and then join another cluster.

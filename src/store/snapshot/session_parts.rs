@@ -6,7 +6,6 @@ use core::ops::Bound;
 use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
-use sabotage::Bug;
 
 use super::{Piece, record, section};
 use crate::client_session::{ClientSession, SessionRecord};
@@ -51,7 +50,7 @@ pub(super) fn fill(
     mut after: Option<Position>,
     piece: &mut Piece,
 ) -> Option<Position> {
-    if !has_parts(state) || sabotage::planted(Bug::SessionNotInSnapshot) {
+    if !has_parts(state) {
         return None;
     }
     let mut fills = |part: Part| {
