@@ -50,6 +50,7 @@ install -D -m 644 "$own/tern.toml" "$root/etc/tern/tern.toml"
 "$binary" man --dir "$share/man/man1" >/dev/null
 install -m 644 "$tree/README.md" debian/changelog "$doc"
 install -m 644 "$tree"/docs/*.md "$doc/docs"
+install -D -m 644 -t "$doc/examples" "$tree"/deploy/{keepalived,nginx}.conf
 gzip -9n "$share"/man/man1/* "$doc/changelog"
 {
   echo "Tern is under the MIT licence below or, at your choice, under the Apache License 2.0"

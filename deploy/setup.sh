@@ -12,6 +12,8 @@ declare -A needed=(
   [etcd]=etcd-server
   [etcdctl]=etcd-client
   [/usr/sbin/nft]=nftables
+  [/usr/sbin/keepalived]=keepalived
+  [/usr/sbin/nginx]=nginx-light
   [dpkg-shlibdeps]=dpkg-dev
   [chromium]=chromium
 )
@@ -20,6 +22,7 @@ for command in "${!needed[@]}"; do
   command -v "$command" >/dev/null || missing+=("${needed[$command]}")
 done
 /usr/bin/python3 -c 'import paho.mqtt.client' 2>/dev/null || missing+=(python3-paho-mqtt)
+[ -f /usr/lib/nginx/modules/ngx_stream_module.so ] || missing+=(libnginx-mod-stream)
 [ ${#missing[@]} -eq 0 ] && exit 0
 if ! command -v apt-get >/dev/null || [ "$(id -u)" -ne 0 ]; then
   echo "The tests need these Debian packages: ${missing[*]}" >&2
@@ -28,4 +31,9 @@ if ! command -v apt-get >/dev/null || [ "$(id -u)" -ne 0 ]; then
 fi
 echo "installing: ${missing[*]}"
 apt-get update -qq
+# The tests start their own servers. Debian would start nginx on port 80 now, and at every boot.
+if [[ " ${missing[*]} " == *" nginx-light "* ]] && [ -d /run/systemd/system ]; then
+  systemctl mask --runtime --quiet nginx.service
+  trap 'systemctl unmask --runtime --quiet nginx.service; systemctl disable --quiet nginx.service' EXIT
+fi
 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}" >/dev/null

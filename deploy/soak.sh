@@ -81,6 +81,7 @@ for released in 4138fc7 a84e781; do # versions 0.2.0 and 0.1.0
 done
 step broker-limits cargo test --locked -p node --lib the_default_limits -- --ignored
 step installed deploy/installed.sh
+step balancers cargo test --locked -p tests --test main deploy::balancers::losses -- --ignored --nocapture
 step first-starts env TERN_ROUNDS=50 cargo test --locked -p tests --test main -- \
   first_starts two_seeds_race etcd_v
 

@@ -1,9 +1,12 @@
-//! Checks the ways to install and deploy Tern: the Debian package, the container image and the
-//! manifests for Kubernetes. No container engine is needed: the tests read the files in `deploy/`,
-//! and start processes as these files describe them. `deploy/installed.sh` checks release builds.
+//! Checks the ways to install and deploy Tern: the Debian package, the container image, the
+//! manifests for Kubernetes, and the recipes for keepalived and nginx. No container engine is
+//! needed: the tests read the files in `deploy/`, and start processes as these files describe
+//! them. `deploy/installed.sh` checks release builds.
 
 mod api_server;
+mod balancers;
 mod ewallet_env;
+mod forwarder;
 mod image;
 mod k8s_dns;
 mod k8s_endpoints;

@@ -32,6 +32,8 @@ fn the_package_has_all_that_a_server_needs() {
         "lib/systemd/system/tern.service",
         "usr/share/doc/tern/copyright",
         "usr/share/doc/tern/docs/install.md",
+        "usr/share/doc/tern/examples/keepalived.conf",
+        "usr/share/doc/tern/examples/nginx.conf",
         "usr/share/fish/vendor_completions.d/tern.fish",
         "usr/share/man/man1/tern.1.gz",
         "usr/share/man/man1/tern-device-add.1.gz",
