@@ -117,7 +117,7 @@ impl NoLossAfterAck {
         }
     }
 
-    /// Adds the uplinks that nodes have received. A node that stays faulty might never pass them on.
+    /// Adds the uplinks that nodes have received. A node that stays faulty might keep them.
     fn promise_received(&mut self) {
         let recovers = |node: &String| self.core.as_ref().is_none_or(|core| core.contains(node));
         for (_, one) in self.received.promised().filter(|(node, _)| recovers(node)) {

@@ -187,21 +187,21 @@ impl Node {
 
     /// Drains this node as for a shutdown, and then emits [`Effect::Restart`].
     pub(crate) fn drain_and_restart(&mut self, now: Now) {
-        if sabotage::planted(Bug::RestartUndrained) {
-            return self.effects.push_back(Effect::Restart);
-        }
         self.drain(now, false);
-        if let Phase::Draining(drain) = &mut self.phase {
-            (drain.ends, drain.restarts) = (true, true);
+        let Phase::Draining(drain) = &mut self.phase else { return };
+        (drain.ends, drain.restarts) = (true, true);
+        if sabotage::planted(Bug::RestartUndrained) {
+            drain.step = Step::Over;
+            self.effects.push_back(Effect::Restart);
         }
     }
 
     /// Stops taking frames at once, and buffers those that are not committed yet. This is for a
     /// node that must restart without a drain, because it changes its cluster.
     pub(crate) fn buffer_frames(&mut self, now: Now) {
-        self.halted = true;
-        self.announce();
-        if !sabotage::planted(Bug::RestartUndrained) {
+        if !matches!(self.phase, Phase::Draining(Drain { step: Step::Over, .. })) {
+            self.halted = true;
+            self.announce();
             self.mac.buffer_uncommitted(now);
         }
     }

@@ -187,7 +187,7 @@ impl Machine {
         }
     }
 
-    /// Returns whether the node has a copied disk, and so cannot vote before it has asked the others.
+    /// Returns whether the node has a copied disk, and must ask the others before it votes.
     pub(in crate::world) fn is_on_copy(&self) -> bool {
         held(&self.0.boot).on_copy
     }

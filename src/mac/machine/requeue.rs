@@ -1,4 +1,4 @@
-//! Returns a queue item to its queue if the cluster chose it for a downlink that reached no gateway.
+//! Returns a queue item to its queue if the downlink that was to carry it reached no gateway.
 //!
 //! Only the node that asked for the item knows that it never left. That node reports it with a
 //! [`RecordTxAck`] whose `requeue_for` is set.

@@ -1,4 +1,4 @@
-//! Tests that a queue item stays queued if it reached no gateway, and never leaves without an event.
+//! Tests that an item stays queued if it reached no gateway, and never leaves without an event.
 
 use lorawan::TxStatus;
 use mac::RecordTxAck;
