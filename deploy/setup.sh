@@ -7,6 +7,7 @@ declare -A needed=(
   [jq]=jq
   [openssl]=openssl
   [mosquitto_sub]=mosquitto-clients
+  [/usr/sbin/mosquitto]=mosquitto
   [ip]=iproute2
   [/usr/sbin/dnsmasq]=dnsmasq-base
   [etcd]=etcd-server

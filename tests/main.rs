@@ -8,6 +8,7 @@
 )]
 
 mod access;
+mod bridge;
 mod busy;
 mod cases;
 mod clients;

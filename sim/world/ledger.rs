@@ -385,6 +385,8 @@ const fn kind(command: &Command) -> &'static str {
         | Command::CloseClientSession { .. }
         | Command::Subscribe { .. }
         | Command::AckMessages { .. }
+        | Command::AckQos2 { .. }
+        | Command::PublishQos2(_)
         | Command::PublishMessage(_) => "client",
         _ => "registry",
     }

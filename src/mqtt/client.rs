@@ -39,6 +39,7 @@ impl ClientConfig {
         Self {
             connect: Connect {
                 version,
+                bridge: false,
                 client_id: client_id.to_owned(),
                 clean_start: true,
                 keep_alive_secs: 60,

@@ -36,6 +36,11 @@ fn round_trip(version: Version, packet: &Packet) -> Result<(), TestCaseError> {
 
 proptest! {
     #[test]
+    fn v31_packets_read_back(packet in packet(Version::V31)) {
+        round_trip(Version::V31, &packet)?;
+    }
+
+    #[test]
     fn v311_packets_read_back(packet in packet(Version::V311)) {
         round_trip(Version::V311, &packet)?;
     }

@@ -17,7 +17,7 @@ use clock::{Duration, Instant};
 use crate::alias::Aliases;
 use crate::connection_event::*;
 use crate::packet::*;
-use crate::{Decoder, MAX_CONTROL_BYTES, PacketError, ReasonCode, Subscription, encode, wire_out};
+use crate::{Decoder, MAX_CONTROL_BYTES, PacketError, ReasonCode, encode, filters, wire_out};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -34,6 +34,7 @@ enum State {
 #[derive(Clone, Copy, Debug)]
 struct Peer {
     version: Version,
+    bridge: bool,
     receive_maximum: u16,
     maximum_packet_size: u32,
     keep_alive_secs: u16,
@@ -67,6 +68,7 @@ pub struct Connection {
     heard_at: Instant,
     /// Deadline for the last byte of a packet whose first byte has arrived.
     packet_deadline: Option<Instant>,
+    stream_ended: bool,
 }
 
 impl Connection {
@@ -79,6 +81,7 @@ impl Connection {
             aliases: Aliases::default(),
             peer: Peer {
                 version: Version::V311,
+                bridge: false,
                 receive_maximum: u16::MAX,
                 maximum_packet_size: u32::MAX,
                 keep_alive_secs: 0,
@@ -91,6 +94,7 @@ impl Connection {
             connect_deadline: now + config.connect_timeout,
             heard_at: now,
             packet_deadline: None,
+            stream_ended: false,
             config,
         }
     }
@@ -105,9 +109,20 @@ impl Connection {
         self.read(now);
     }
 
-    /// Informs the connection that the stream has ended or failed.
+    /// Informs the connection that the stream has ended or failed. If received packets still wait
+    /// to be read, the connection closes after them: a client need not wait for its CONNACK
+    /// (§3.1.4) or for acknowledgements.
     pub fn handle_end(&mut self) {
-        self.close(CloseCause::StreamEnded);
+        self.stream_ended = true;
+        let is_paused = self.state == State::AwaitVerdict || self.is_window_full();
+        if !is_paused || self.decoder.buffered() == 0 {
+            self.close(CloseCause::StreamEnded);
+        }
+    }
+
+    /// Whether [`Self::handle_end`] has been called.
+    pub fn has_stream_ended(&self) -> bool {
+        self.stream_ended
     }
 
     /// Returns the next deadline and its name, or `None` if there is no deadline.
@@ -176,6 +191,14 @@ impl Connection {
         self.peer.version
     }
 
+    /// Returns the keep-alive that applies to the client, in seconds (0: no limit).
+    pub fn keep_alive_secs(&self) -> u16 {
+        match (self.peer.version, self.config.max_keep_alive_secs, self.peer.keep_alive_secs) {
+            (Version::V5, Some(max), asked) if asked == 0 || asked > max => max,
+            (_, _, asked) => asked,
+        }
+    }
+
     /// Returns the client's Receive Maximum: the number of unacknowledged QoS 1 and 2 messages that
     /// it accepts. Pass this value to [`crate::Session::connected`].
     pub fn receive_maximum(&self) -> u16 {
@@ -190,32 +213,15 @@ impl Connection {
         if self.state != State::AwaitVerdict {
             return Err(SendError::NotOpen);
         }
-        let config = &self.config;
-        let keep_alive = match (self.peer.version, config.max_keep_alive_secs) {
-            (Version::V5, Some(max))
-                if self.peer.keep_alive_secs == 0 || self.peer.keep_alive_secs > max =>
-            {
-                Some(max)
-            }
-            (Version::V311 | Version::V5, _) => None,
-        };
+        let keep_alive = self.keep_alive_secs();
         let properties = ConnackProperties {
             session_expiry_secs: accept.session_expiry_secs,
-            receive_maximum: Some(config.receive_maximum),
-            maximum_qos: (config.maximum_qos < Qos::ExactlyOnce)
-                .then_some(config.maximum_qos.as_u8()),
-            retain_available: (!config.retain_available).then_some(false),
-            maximum_packet_size: Some(config.max_packet_bytes),
             assigned_client_id: accept.assigned_client_id,
-            subscription_identifier_available: (!config.subscription_identifier_available)
-                .then_some(false),
-            shared_subscription_available: (!config.shared_subscription_available).then_some(false),
-            topic_alias_maximum: Some(config.max_topic_aliases),
-            server_keep_alive_secs: keep_alive,
-            ..ConnackProperties::default()
+            server_keep_alive_secs: (keep_alive != self.peer.keep_alive_secs).then_some(keep_alive),
+            ..self.config.announced()
         };
-        self.peer.keep_alive_secs = keep_alive.unwrap_or(self.peer.keep_alive_secs);
-        let session_present = accept.session_present;
+        // In MQTT 3.1, the byte of the Session Present flag is reserved.
+        let session_present = accept.session_present && self.peer.version != Version::V31;
         let connack = Connack { session_present, reason: ReasonCode::Success, properties };
         if let Err(error) = self.write(&Packet::Connack(Box::new(connack))) {
             self.close(CloseCause::Broker(ReasonCode::PacketTooLarge));
@@ -253,6 +259,12 @@ impl Connection {
         }
     }
 
+    /// Closes the connection because the client's acknowledgement has the wrong type (see
+    /// [`crate::Session::is_wrong_ack`]).
+    pub fn reject_ack(&mut self, kind: PacketKind) {
+        self.close(CloseCause::WrongAck { kind });
+    }
+
     /// Sends a packet to the client. If the connection has stopped reading because too many
     /// messages are unacknowledged, it resumes reading when the caller sends an acknowledgement.
     /// Poll for new events afterwards. The session, not this function, limits the number of
@@ -277,7 +289,7 @@ impl Connection {
             }
             Packet::Pubrec(ack) => {
                 self.write(&packet)?;
-                if ack.reason.is_error() || self.peer.version == Version::V311 {
+                if ack.reason.is_error() || self.peer.version < Version::V5 {
                     self.acknowledged(now, ack.packet_id);
                 }
                 Ok(())
@@ -361,7 +373,7 @@ impl Connection {
     /// Receive Maximum, so the server pauses reading from a 3.1.1 client instead of disconnecting
     /// it.
     fn is_window_full(&self) -> bool {
-        self.peer.version == Version::V311
+        self.peer.version < Version::V5
             && self.unacknowledged.len() >= usize::from(self.config.receive_maximum)
     }
 
@@ -369,7 +381,7 @@ impl Connection {
     /// client, the function returns the deadline for resuming instead. While reading is paused, the
     /// server answers no pings and cannot tell whether the client is still connected.
     fn silence_deadline(&self) -> Option<(Instant, &'static str)> {
-        let secs = u64::from(self.peer.keep_alive_secs);
+        let secs = u64::from(self.keep_alive_secs());
         let patience = Duration::from_millis(secs * 1_500);
         if self.is_window_full() {
             return Some((self.heard_at + patience.max(self.config.packet_timeout), "held_up"));
@@ -398,6 +410,9 @@ impl Connection {
         if self.decoder.buffered() > limit {
             return self.close(CloseCause::Overflow);
         }
+        if self.stream_ended {
+            self.handle_end();
+        }
         let begun = self.state == State::Open && self.decoder.buffered() > 0;
         if !begun || self.is_window_full() {
             self.packet_deadline = None;
@@ -409,10 +424,7 @@ impl Connection {
     fn broken(&mut self, error: PacketError) {
         if let PacketError::ProtocolLevel { level } = error {
             // With an unknown protocol level, the server has to guess which CONNACK format the
-            // client understands (§3.1.2.2). On its first connection attempt, a Mosquitto bridge
-            // sets the highest bit of the protocol level. If the CONNACK has return code 1, a
-            // Mosquitto bridge reconnects with the standard protocol level (repository
-            // eclipse-mosquitto/mosquitto, `src/handle_connack.c`).
+            // client understands (§3.1.2.2). The highest bit marks a bridge of an older version.
             let is_newer = (6..0x80).contains(&level);
             self.peer.version = if is_newer { Version::V5 } else { Version::V311 };
             return self.give_up(CloseCause::Packet(error));
@@ -442,8 +454,11 @@ impl Connection {
             Packet::Pubcomp(ack) => self.events.push_back(Event::Pubcomp(ack)),
             Packet::Subscribe(subscribe) => self.take_subscribe(subscribe),
             Packet::Unsubscribe(Unsubscribe { packet_id, filters, .. }) => {
-                let filters = filters.iter().map(|filter| Subscription::parse(filter)).collect();
-                self.events.push_back(Event::Unsubscribe { packet_id, filters });
+                let parse = |filter: &String| filters::parse(self.peer.version, filter);
+                match filters.iter().map(parse).collect() {
+                    Ok(filters) => self.events.push_back(Event::Unsubscribe { packet_id, filters }),
+                    Err(cause) => self.close(cause),
+                }
             }
             Packet::Pingreq => {
                 // Ignore an error, because `write` has already closed the connection.
@@ -462,6 +477,7 @@ impl Connection {
         let properties = &connect.properties;
         self.peer = Peer {
             version: connect.version,
+            bridge: connect.bridge,
             receive_maximum: properties.receive_maximum.unwrap_or(u16::MAX),
             maximum_packet_size: properties.maximum_packet_size.unwrap_or(u32::MAX),
             keep_alive_secs: connect.keep_alive_secs,
@@ -470,9 +486,12 @@ impl Connection {
         };
         let aliases = properties.topic_alias_maximum.unwrap_or(0);
         self.aliases.max = aliases.min(self.config.max_topic_aliases);
-        let nameless = connect.version == Version::V311
-            && connect.client_id.is_empty()
-            && !connect.clean_start;
+        let nameless = connect.client_id.is_empty()
+            && match connect.version {
+                Version::V31 => true,
+                Version::V311 => !connect.clean_start,
+                Version::V5 => false,
+            };
         self.state = State::AwaitVerdict;
         let will = connect.will.as_ref();
         if nameless || connect.client_id.len() > self.config.max_client_id_bytes {
@@ -513,13 +532,10 @@ impl Connection {
         if identified && !self.config.subscription_identifier_available {
             return self.close(CloseCause::SubscriptionId);
         }
-        let parse =
-            |request: SubscribeRequest| (Subscription::parse(&request.filter), request.options);
-        self.events.push_back(Event::Subscribe(SubscribeEvent {
-            packet_id: subscribe.packet_id,
-            requests: subscribe.requests.into_iter().map(parse).collect(),
-            subscription_id: subscribe.subscription_id,
-        }));
+        match filters::subscribe(self.peer.version, self.peer.bridge, subscribe) {
+            Ok(event) => self.events.push_back(Event::Subscribe(event)),
+            Err(cause) => self.close(cause),
+        }
     }
 
     fn take_disconnect(&mut self, disconnect: &Disconnect) {

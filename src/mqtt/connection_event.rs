@@ -3,7 +3,9 @@
 
 use clock::Duration;
 
-use crate::packet::{Ack, Connect, PacketId, PacketKind, Publish, Qos, SubscribeOptions};
+use crate::packet::{
+    Ack, ConnackProperties, Connect, PacketId, PacketKind, Publish, Qos, SubscribeOptions,
+};
 use crate::{EncodeError, PacketError, ReasonCode, Subscription, TopicError};
 
 /// The limits and the features of a server, which are the same for all connections of a listener.
@@ -56,6 +58,23 @@ impl Default for ConnectionConfig {
             subscription_identifier_available: true,
             max_client_id_bytes: 256,
             max_topic_aliases: 32,
+        }
+    }
+}
+
+impl ConnectionConfig {
+    /// Returns the limits and features that every CONNACK announces.
+    pub(crate) fn announced(&self) -> ConnackProperties {
+        ConnackProperties {
+            receive_maximum: Some(self.receive_maximum),
+            maximum_qos: (self.maximum_qos < Qos::ExactlyOnce).then_some(self.maximum_qos.as_u8()),
+            retain_available: (!self.retain_available).then_some(false),
+            maximum_packet_size: Some(self.max_packet_bytes),
+            subscription_identifier_available: (!self.subscription_identifier_available)
+                .then_some(false),
+            shared_subscription_available: (!self.shared_subscription_available).then_some(false),
+            topic_alias_maximum: Some(self.max_topic_aliases),
+            ..ConnackProperties::default()
         }
     }
 }
@@ -167,6 +186,16 @@ pub enum CloseCause {
     /// if the server supports that feature.
     #[error("a subscription identifier where none is allowed")]
     SubscriptionId,
+    /// A client of MQTT 3.1 or 3.1.1 sent a topic filter that the standard forbids.
+    #[error("invalid topic filter: {0}")]
+    Filter(TopicError),
+    /// The client answered a message with an acknowledgement that does not fit the message's QoS
+    /// or the stage of its delivery.
+    #[error("{kind:?} for a message that needs another acknowledgement")]
+    WrongAck {
+        /// Kind of the acknowledgement.
+        kind: PacketKind,
+    },
     /// The client has more unacknowledged messages than the server allows.
     #[error("more unacknowledged messages than the receive maximum")]
     ReceiveMaximum,
@@ -177,7 +206,7 @@ pub enum CloseCause {
     /// retained messages.
     #[error("retained messages are not offered")]
     Retain,
-    /// The client id is too long, or is missing for a persistent 3.1.1 session.
+    /// The client id is too long, or is missing in MQTT 3.1 or for a persistent 3.1.1 session.
     #[error("the client id is too long or missing")]
     ClientId,
     /// The client asked for enhanced authentication, which the server does not offer.
@@ -213,8 +242,10 @@ impl CloseCause {
             Self::Packet(error) => error.reason(),
             Self::SecondConnect
             | Self::Unexpected { .. }
+            | Self::WrongAck { .. }
             | Self::SubscriptionId
             | Self::SessionExpiry => ReasonCode::ProtocolError,
+            Self::Filter(_) => ReasonCode::TopicFilterInvalid,
             Self::ReceiveMaximum => ReasonCode::ReceiveMaximumExceeded,
             Self::Qos => ReasonCode::QosNotSupported,
             Self::Retain => ReasonCode::RetainNotSupported,
@@ -238,6 +269,8 @@ impl CloseCause {
             Self::SecondConnect => "second_connect",
             Self::Unexpected { .. } => "unexpected_packet",
             Self::SubscriptionId => "subscription_id",
+            Self::Filter(error) => error.name(),
+            Self::WrongAck { .. } => "wrong_acknowledgement",
             Self::ReceiveMaximum => "receive_maximum",
             Self::Qos => "qos_not_offered",
             Self::Retain => "retain_not_offered",

@@ -19,6 +19,7 @@ fn id(id: u16) -> PacketId {
 fn connect(version: Version) -> Connect {
     Connect {
         version,
+        bridge: false,
         client_id: "c1".into(),
         clean_start: true,
         keep_alive_secs: 60,
@@ -185,9 +186,9 @@ fn too_much_before_the_verdict_ends_it() {
 fn levels_that_are_not_served() {
     for (name, level, answer) in [
         (&b"\0\x04MQTT"[..], 3, &[0x20, 2, 0, 1][..]),
-        (&b"\0\x06MQIsdp"[..], 3, &[0x20, 2, 0, 1]),
+        (&b"\0\x06MQIsdp"[..], 4, &[0x20, 2, 0, 1]),
         (&b"\0\x04MQTT"[..], 6, &[0x20, 3, 0, 0x84, 0]),
-        (&b"\0\x04MQTT"[..], 0x84, &[0x20, 2, 0, 1]),
+        (&b"\0\x04MQTT"[..], 0x85, &[0x20, 2, 0, 1]),
     ] {
         let mut server = Connection::new(START, ConnectionConfig::default());
         let body = [name, &[level, 2, 0, 60, 0, 0]].concat();

@@ -9,6 +9,7 @@
 use bytes::{Buf, BytesMut};
 
 use crate::alias::Aliases;
+use crate::wire_v31::Protocol;
 use crate::{Packet, PacketError, PacketKind, Version, wire_in};
 
 /// Maximum size of a CONNECT that a server reads, in bytes including the fixed header.
@@ -118,7 +119,7 @@ impl Decoder {
         let Some(body) = self.buffer.get(header.header_bytes..whole) else { return Ok(None) };
         let version = match self.version {
             Some(version) => version,
-            None => wire_in::connect_version(body)?,
+            None => Protocol::read(body)?.0.version,
         };
         self.version = Some(version);
         let packet = wire_in::decode(version, header.kind, header.flags, body, &mut self.aliases)?;
@@ -152,10 +153,10 @@ impl Decoder {
     fn check_kind(&self, kind: PacketKind, flags: u8) -> Result<(), PacketError> {
         match self.version {
             None if kind != PacketKind::Connect => return Err(PacketError::NotConnected { kind }),
-            Some(Version::V311) if kind == PacketKind::Auth => {
+            Some(Version::V31 | Version::V311) if kind == PacketKind::Auth => {
                 return Err(PacketError::ReservedType { kind: kind as u8 });
             }
-            None | Some(Version::V311 | Version::V5) => {}
+            None | Some(_) => {}
         }
         let expected = match kind {
             PacketKind::Publish if flags & 0b0110 == 0b0110 => return Err(PacketError::Qos),
@@ -174,7 +175,11 @@ impl Decoder {
             | PacketKind::Disconnect
             | PacketKind::Auth => 0,
         };
-        if flags == expected { Ok(()) } else { Err(PacketError::ReservedFlags { kind, flags }) }
+        // MQTT 3.1 leaves these flags unused, except that it sets DUP in a packet that is resent.
+        if flags == expected || self.version == Some(Version::V31) {
+            return Ok(());
+        }
+        Err(PacketError::ReservedFlags { kind, flags })
     }
 
     fn limit(&self, kind: PacketKind) -> u32 {

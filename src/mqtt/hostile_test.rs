@@ -128,7 +128,7 @@ fn before_connect() {
         ("PUBLISH first", vec![0x30, 0], PacketError::NotConnected { kind: PacketKind::Publish }),
         ("PINGREQ first", vec![0xC0, 0], PacketError::NotConnected { kind: PacketKind::Pingreq }),
         ("no protocol", connect(b"HTTP", 4, 2, &[]), PacketError::ProtocolName),
-        ("MQTT 3.1", connect(b"MQIsdp", 3, 2, &[]), PacketError::ProtocolLevel { level: 3 }),
+        ("MQIsdp 2", connect(b"MQIsdp", 2, 2, &[]), PacketError::ProtocolLevel { level: 2 }),
         ("level 0", connect(b"MQTT", 0, 2, &[]), PacketError::ProtocolLevel { level: 0 }),
         ("level 6", connect(b"MQTT", 6, 2, &[]), PacketError::ProtocolLevel { level: 6 }),
         ("reserved flag", connect(b"MQTT", 4, 3, b"\0\0"), flags(3)),

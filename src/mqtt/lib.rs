@@ -1,5 +1,5 @@
-//! A sans-I/O implementation of MQTT 3.1.1 and 5.0, with no sockets, clock or broker. This crate
-//! contains the parts of the protocol that concern one connection and one client's session.
+//! A sans-I/O implementation of MQTT 3.1, 3.1.1 and 5.0, with no sockets, clock or broker. This
+//! crate contains the parts of the protocol that concern one connection and one client's session.
 //!
 //! | question | answered by |
 //! |---|---|
@@ -87,8 +87,8 @@
 //! [`SessionLimits`]. When input exceeds a limit, the violation is counted in the metrics. The
 //! metric label comes from [`CloseCause::name`], [`PacketError::name`] or [`TopicError::name`].
 //!
-//! This crate rejects enhanced authentication with reason code 0x8C, and rejects MQTT 3.1 with
-//! return code 1. The codec library rejects a password without a user name.
+//! This crate rejects enhanced authentication with reason code 0x8C. The codec library rejects a
+//! password without a user name. What the comments say about MQTT 3.1.1 also holds for 3.1.
 
 mod acl;
 mod alias;
@@ -98,6 +98,7 @@ mod connection;
 mod connection_event;
 mod decoder;
 mod error;
+mod filters;
 mod index;
 mod packet;
 mod reason;
@@ -108,6 +109,7 @@ mod wire_fault;
 mod wire_in;
 mod wire_out;
 mod wire_properties;
+mod wire_v31;
 
 pub use acl::{Coverage, coverage, covers};
 pub use client::{Client, ClientClosed, ClientConfig, ClientError, ClientEvent};
@@ -135,3 +137,5 @@ mod hostile_test;
 mod session_test;
 #[cfg(test)]
 mod strategies;
+#[cfg(test)]
+mod versions_test;

@@ -19,10 +19,23 @@ pub type UserProperties = Vec<(String, String)>;
 /// A version of MQTT that this crate supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Version {
+    /// MQTT 3.1, protocol level 3. Except for its CONNECT, it has the packets of 3.1.1.
+    V31,
     /// MQTT 3.1.1, protocol level 4.
     V311,
     /// MQTT 5.0, protocol level 5.
     V5,
+}
+
+impl Version {
+    /// Returns the number of the version, such as `3.1.1`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::V31 => "3.1",
+            Self::V311 => "3.1.1",
+            Self::V5 => "5.0",
+        }
+    }
 }
 
 /// Quality of service: the delivery guarantee for a message.
@@ -177,6 +190,8 @@ impl PacketKind {
 pub struct Connect {
     /// The MQTT version that the client uses.
     pub version: Version,
+    /// Whether the client says that it is another broker's bridge. MQTT 5.0 has no such flag.
+    pub bridge: bool,
     /// The client id, which identifies the client's session. If the client id is empty, the server
     /// chooses one.
     pub client_id: String,
@@ -204,8 +219,8 @@ impl Connect {
     ///   sessions. In MQTT 3.1.1, a client has no way to request a session expiry interval.
     pub fn session_expiry_secs(&self, v311: Option<u32>) -> Option<u32> {
         match (self.version, self.clean_start) {
-            (Version::V311, true) => Some(0),
-            (Version::V311, false) => v311,
+            (Version::V31 | Version::V311, true) => Some(0),
+            (Version::V31 | Version::V311, false) => v311,
             (Version::V5, _) => match self.properties.session_expiry_secs {
                 Some(u32::MAX) => None,
                 Some(secs) => Some(secs),

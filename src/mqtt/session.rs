@@ -14,15 +14,18 @@ use std::collections::{BTreeSet, VecDeque};
 
 use sabotage::Bug;
 
-use crate::packet::{Ack, Delivery, PacketId, Qos};
+use crate::packet::{Ack, Delivery, PacketId, PacketKind, Qos};
 use crate::{ReasonCode, SessionError};
+
+/// The highest packet id that [`Session::poll_outgoing_as`] picks by itself.
+pub const OWN_PACKET_ID_MAX: u16 = 0x7FFF;
 
 /// Limits of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionLimits {
     /// Maximum number of QoS 1 and 2 messages that can be in flight to the client at once. This
-    /// limit must be less than 65,000. The effective limit is lower if the client's receive maximum
-    /// is lower.
+    /// limit must be less than 65,000, or 32,000 with [`Session::poll_outgoing_as`]. The effective
+    /// limit is lower if the client's receive maximum is lower.
     pub max_inflight: u16,
     /// Maximum number of incoming QoS 2 packet ids that can be awaiting a PUBREL. The default limit
     /// is 65,535, because an MQTT 3.1.1 client is allowed to have every packet id in flight at
@@ -262,15 +265,23 @@ impl<M: Clone> Session<M> {
     /// connection, or if too many messages are unacknowledged. The session assumes that the
     /// returned packet is sent, so call this only while the connection is writable.
     pub fn poll_outgoing(&mut self) -> Option<Outgoing<M>> {
-        self.poll_outgoing_as(|_| None)
+        self.next_outgoing(|_| None, u16::MAX)
     }
 
     /// Like [`Self::poll_outgoing`], but lets the caller choose the packet id of a new QoS 2
-    /// message. The callback `id_of` proposes a packet id. If the callback returns `None` or an id
-    /// that is already in use, the session picks the next free id.
+    /// message. The chosen ids must be above [`OWN_PACKET_ID_MAX`]. If `id_of` returns `None`, the
+    /// session picks an id up to that limit. If the chosen id is in use, the message waits.
     pub fn poll_outgoing_as(
         &mut self,
         id_of: impl FnOnce(&M) -> Option<PacketId>,
+    ) -> Option<Outgoing<M>> {
+        self.next_outgoing(id_of, OWN_PACKET_ID_MAX)
+    }
+
+    fn next_outgoing(
+        &mut self,
+        id_of: impl FnOnce(&M) -> Option<PacketId>,
+        id_max: u16,
     ) -> Option<Outgoing<M>> {
         let window = self.window?;
         let under_way = self.state.inflight.len() - self.resend.len();
@@ -281,7 +292,12 @@ impl<M: Clone> Session<M> {
             self.resend.pop_front();
             return self.send_again(packet_id);
         }
-        if self.state.queue.front()?.qos > Qos::AtMostOnce && under_way >= window {
+        let next = self.state.queue.front()?;
+        if next.qos > Qos::AtMostOnce && under_way >= window {
+            return None;
+        }
+        let chosen = id_of(&next.message).filter(|_| next.qos == Qos::ExactlyOnce);
+        if chosen.is_some_and(|id| !self.is_free(id)) {
             return None;
         }
         let Queued { message, qos } = self.state.queue.pop_front()?;
@@ -291,13 +307,12 @@ impl<M: Clone> Session<M> {
                 return Some(Outgoing::Publish { message, delivery: Delivery::AtMostOnce });
             }
             Qos::AtLeastOnce => {
-                let packet_id = self.next_packet_id();
+                let packet_id = self.next_packet_id(id_max);
                 let delivery = Delivery::AtLeastOnce { packet_id, dup };
                 (delivery, Inflight { packet_id, stage: Stage::AwaitPuback(message.clone()) })
             }
             Qos::ExactlyOnce => {
-                let wanted = id_of(&message).filter(|id| self.is_free(*id));
-                let packet_id = wanted.unwrap_or_else(|| self.next_packet_id());
+                let packet_id = chosen.unwrap_or_else(|| self.next_packet_id(id_max));
                 let delivery = Delivery::ExactlyOnce { packet_id, dup };
                 (delivery, Inflight { packet_id, stage: Stage::AwaitPubrec(message.clone()) })
             }
@@ -329,7 +344,7 @@ impl<M: Clone> Session<M> {
     /// Reserves a packet id for a client's SUBSCRIBE or UNSUBSCRIBE. The packet id stays reserved
     /// until the caller releases it or the connection ends.
     pub(crate) fn reserve(&mut self) -> PacketId {
-        let packet_id = self.next_packet_id();
+        let packet_id = self.next_packet_id(u16::MAX);
         self.reserved.insert(packet_id);
         packet_id
     }
@@ -339,12 +354,12 @@ impl<M: Clone> Session<M> {
         self.reserved.remove(&packet_id)
     }
 
-    /// Returns the next packet id that is not in use.
-    fn next_packet_id(&mut self) -> PacketId {
+    /// Returns the next packet id up to `id_max` that is not in use.
+    fn next_packet_id(&mut self, id_max: u16) -> PacketId {
         let used = self.state.inflight.len() + self.reserved.len();
-        assert!(used < usize::from(u16::MAX), "the bounds leave an id free");
+        assert!(used < usize::from(id_max), "the bounds leave an id free");
         loop {
-            self.state.last_packet_id = self.state.last_packet_id.wrapping_add(1);
+            self.state.last_packet_id = self.state.last_packet_id % id_max + 1;
             if let Some(packet_id) = PacketId::new(self.state.last_packet_id)
                 && self.is_free(packet_id)
             {
@@ -361,6 +376,22 @@ impl<M: Clone> Session<M> {
         let Inflight { packet_id, stage } = self.state.inflight.remove(at);
         self.resend.retain(|id| *id != packet_id);
         stage
+    }
+
+    /// Returns the stage of the message in flight that has this packet id.
+    pub fn stage(&self, packet_id: PacketId) -> Option<&Stage<M>> {
+        Some(&self.state.inflight[self.position(packet_id)?].stage)
+    }
+
+    /// Whether an acknowledgement names a message in flight that needs another kind of
+    /// acknowledgement. The delivery of that message could never end. An unknown packet id is not
+    /// wrong, because it can belong to an earlier connection.
+    pub fn is_wrong_ack(&self, kind: PacketKind, packet_id: PacketId) -> bool {
+        self.stage(packet_id).is_some_and(|stage| match stage {
+            Stage::AwaitPuback(_) => kind != PacketKind::Puback,
+            Stage::AwaitPubrec(_) => kind != PacketKind::Pubrec,
+            Stage::AwaitPubcomp => kind == PacketKind::Puback,
+        })
     }
 
     /// Handles a PUBACK: the client has received a QoS 1 message. The message is not sent again,

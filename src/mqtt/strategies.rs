@@ -27,7 +27,7 @@ fn small_blob() -> impl Strategy<Value = Bytes> {
 
 fn user(version: Version) -> BoxedStrategy<UserProperties> {
     match version {
-        Version::V311 => Just(Vec::new()).boxed(),
+        Version::V31 | Version::V311 => Just(Vec::new()).boxed(),
         Version::V5 => vec((text(), text()), 0..4).boxed(),
     }
 }
@@ -39,7 +39,7 @@ fn v5<T: Default + Clone + core::fmt::Debug + 'static>(
     strategy: impl Strategy<Value = T> + 'static,
 ) -> BoxedStrategy<T> {
     match version {
-        Version::V311 => Just(T::default()).boxed(),
+        Version::V31 | Version::V311 => Just(T::default()).boxed(),
         Version::V5 => strategy.boxed(),
     }
 }
@@ -120,6 +120,7 @@ fn connect(version: Version) -> impl Strategy<Value = Packet> {
             let (username, password) = account.unzip();
             Packet::Connect(Box::new(Connect {
                 version,
+                bridge: version < Version::V5 && keep_alive_secs % 2 == 1,
                 client_id,
                 clean_start,
                 keep_alive_secs,
@@ -173,7 +174,9 @@ fn connack_properties(version: Version) -> impl Strategy<Value = ConnackProperti
 
 fn connack(version: Version) -> impl Strategy<Value = Packet> {
     let reason = match version {
-        Version::V311 => (0..6_u8).prop_map(|c| ReasonCode::from_v311_connack(c).unwrap()).boxed(),
+        Version::V31 | Version::V311 => {
+            (0..6_u8).prop_map(|c| ReasonCode::from_v311_connack(c).unwrap()).boxed()
+        }
         Version::V5 => prop_oneof![
             Just(ReasonCode::Success),
             Just(ReasonCode::BadUserNameOrPassword),
@@ -211,7 +214,7 @@ pub(crate) fn publish(version: Version) -> impl Strategy<Value = Publish> {
 
 fn ack(version: Version, codes: &'static [ReasonCode]) -> impl Strategy<Value = Ack> {
     let reason = match version {
-        Version::V311 => Just(ReasonCode::Success).boxed(),
+        Version::V31 | Version::V311 => Just(ReasonCode::Success).boxed(),
         Version::V5 => proptest::sample::select(codes).boxed(),
     };
     (packet_id(), reason, v5(version, option::of(text())), user(version)).prop_map(
@@ -259,7 +262,7 @@ fn suback(
 
 fn goodbye(version: Version) -> impl Strategy<Value = Packet> {
     let reasons: &[ReasonCode] = match version {
-        Version::V311 => &[ReasonCode::Success],
+        Version::V31 | Version::V311 => &[ReasonCode::Success],
         Version::V5 => &[
             ReasonCode::Success,
             ReasonCode::DisconnectWithWill,
@@ -328,7 +331,7 @@ pub(crate) fn packet(version: Version) -> BoxedStrategy<Packet> {
         goodbye(version),
     ];
     match version {
-        Version::V311 => prop_oneof![
+        Version::V31 | Version::V311 => prop_oneof![
             12 => both,
             1 => suback(version, SUBACK_V311, 1..5).prop_map(Packet::Suback),
             1 => suback(version, UNSUBACK, 0..1).prop_map(Packet::Unsuback),

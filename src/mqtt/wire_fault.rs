@@ -79,7 +79,7 @@ fn properties(
     offset: usize,
 ) -> Option<PacketError> {
     match version {
-        Version::V311 => None,
+        Version::V31 | Version::V311 => None,
         Version::V5 => wire_properties::fault(kind, body, offset, allowed(kind)),
     }
 }
@@ -101,7 +101,7 @@ fn check_text(field: &[u8]) -> Option<PacketError> {
 
 fn block(version: Version, kind: PacketKind, body: &[u8], offset: usize) -> usize {
     match version {
-        Version::V311 => 0,
+        Version::V31 | Version::V311 => 0,
         Version::V5 => block_bytes(kind, body, offset).unwrap_or(0),
     }
 }

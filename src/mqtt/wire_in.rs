@@ -17,24 +17,8 @@ use crate::alias::Aliases;
 use crate::packet::*;
 use crate::wire_fault::{Cursor, fault, publish_fault};
 use crate::wire_properties::{Bag, block_bytes, check_canonical, text};
+use crate::wire_v31::Protocol;
 use crate::{PacketError, ReasonCode, TopicName};
-
-/// Returns the MQTT version that a CONNECT requests.
-///
-/// * `body`: the packet without its fixed header.
-/// * Errors: if the protocol is not MQTT, or if its level is not supported.
-pub(crate) fn connect_version(body: &[u8]) -> Result<Version, PacketError> {
-    let malformed = PacketError::Malformed { kind: PacketKind::Connect };
-    let mut cursor = Cursor::new(body);
-    let name = cursor.field().ok_or(malformed)?;
-    let level = cursor.byte().ok_or(malformed)?;
-    match (name, level) {
-        (b"MQTT", 4) => Ok(Version::V311),
-        (b"MQTT", 5) => Ok(Version::V5),
-        (b"MQTT" | b"MQIsdp", level) => Err(PacketError::ProtocolLevel { level }),
-        _ => Err(PacketError::ProtocolName),
-    }
-}
 
 /// Decodes one packet.
 ///
@@ -100,12 +84,13 @@ fn check_connect_flags(flags: u8) -> Result<(), PacketError> {
 
 fn connect(body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Connect;
-    let version = connect_version(body)?;
+    let (protocol @ Protocol { version, bridge }, rest) = Protocol::read(body)?;
+    let body = &*protocol.standard_body(rest);
     // The connect flags are in byte 7. The flags come after the protocol name `MQTT` (6 bytes with
     // its length prefix) and the version byte.
     check_connect_flags(*body.get(7).ok_or(PacketError::Malformed { kind })?)?;
     match version {
-        Version::V311 => {
+        Version::V31 | Version::V311 => {
             let (p, used) = v3_1_1::Connect::parse(body).map_err(|_| fault(version, kind, body))?;
             consumed(kind, body, used)?;
             let will = p.will_topic().zip(p.will_payload()).map(|(topic, payload)| {
@@ -113,6 +98,7 @@ fn connect(body: &[u8]) -> Result<Packet, PacketError> {
             });
             Ok(Packet::Connect(Box::new(Connect {
                 version,
+                bridge,
                 client_id: text(p.client_id())?,
                 clean_start: p.clean_session(),
                 keep_alive_secs: p.keep_alive(),
@@ -135,6 +121,7 @@ fn connect(body: &[u8]) -> Result<Packet, PacketError> {
             });
             Ok(Packet::Connect(Box::new(Connect {
                 version,
+                bridge,
                 client_id: text(p.client_id())?,
                 clean_start: p.clean_start(),
                 keep_alive_secs: p.keep_alive(),
@@ -169,7 +156,7 @@ fn connack(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
         return Err(malformed);
     }
     let connack = match version {
-        Version::V311 => {
+        Version::V31 | Version::V311 => {
             let (p, used) = v3_1_1::Connack::parse(body).map_err(|_| malformed)?;
             consumed(kind, body, used)?;
             Connack {
@@ -212,13 +199,13 @@ fn publish(
     };
     let properties_at = cursor.position();
     let payload_at = match version {
-        Version::V311 => properties_at,
+        Version::V31 | Version::V311 => properties_at,
         Version::V5 => properties_at + block_bytes(kind, body, properties_at)?,
     };
     // The codec library would copy the payload, so let it parse only the headers.
     let head = Arc::from(&body[..payload_at]);
     let (topic, bag) = match version {
-        Version::V311 => {
+        Version::V31 | Version::V311 => {
             let parsed = v3_1_1::Publish::parse(flags, head);
             let (p, _) = parsed.map_err(|_| publish_fault(version, body, properties_at))?;
             (TopicName::parse(p.topic_name()), Bag::default())
@@ -258,7 +245,7 @@ macro_rules! ack {
             let kind = PacketKind::$kind;
             let packet_id = packet_id(kind, body)?;
             match version {
-                Version::V311 => {
+                Version::V31 | Version::V311 => {
                     // In MQTT 3.1.1, the body of an acknowledgement contains only the two-byte
                     // packet id. The codec library would also accept a trailing reason code, so
                     // this code checks the length itself.
@@ -302,7 +289,7 @@ fn subscribe(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Subscribe;
     let packet_id = packet_id(kind, body)?;
     let (entries, bag) = match version {
-        Version::V311 => {
+        Version::V31 | Version::V311 => {
             let parsed = v3_1_1::Subscribe::parse(body);
             let (p, used) = parsed.map_err(|_| fault(version, kind, body))?;
             consumed(kind, body, used)?;
@@ -337,7 +324,7 @@ fn request(version: Version, entry: &SubEntry) -> Result<SubscribeRequest, Packe
     let [options] = *entry.sub_opts().to_buffer();
     let shared = entry.topic_filter().starts_with("$share/");
     let no_local = options & 0b0100 != 0;
-    if (version == Version::V311 && options & !0b11 != 0) || (no_local && shared) {
+    if (version < Version::V5 && options & !0b11 != 0) || (no_local && shared) {
         return Err(PacketError::SubscribeOptions { options });
     }
     Ok(SubscribeRequest {
@@ -360,7 +347,7 @@ fn suback(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Suback;
     let packet_id = packet_id(kind, body)?;
     let (codes, reason_string, user) = match version {
-        Version::V311 => {
+        Version::V31 | Version::V311 => {
             let parsed = v3_1_1::Suback::parse(body);
             let (p, used) = parsed.map_err(|_| fault(version, kind, body))?;
             consumed(kind, body, used)?;
@@ -387,7 +374,7 @@ fn unsubscribe(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Unsubscribe;
     let packet_id = packet_id(kind, body)?;
     let (filters, user) = match version {
-        Version::V311 => {
+        Version::V31 | Version::V311 => {
             let parsed = v3_1_1::Unsubscribe::parse(body);
             let (p, used) = parsed.map_err(|_| fault(version, kind, body))?;
             consumed(kind, body, used)?;
@@ -411,7 +398,7 @@ fn unsuback(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Unsuback;
     let packet_id = packet_id(kind, body)?;
     match version {
-        Version::V311 => {
+        Version::V31 | Version::V311 => {
             let parsed = v3_1_1::Unsuback::parse(body);
             let (_, used) = parsed.map_err(|_| fault(version, kind, body))?;
             consumed(kind, body, used)?;
@@ -431,7 +418,7 @@ fn unsuback(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
 
 fn disconnect(version: Version, body: &[u8]) -> Result<Packet, PacketError> {
     let kind = PacketKind::Disconnect;
-    if version == Version::V311 {
+    if version < Version::V5 {
         empty(kind, body)?;
         return Ok(Packet::Disconnect(Disconnect::new(ReasonCode::Success)));
     }

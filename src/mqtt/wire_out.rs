@@ -14,6 +14,7 @@ use crate::alias::Alias;
 use crate::decoder::MAX_REMAINING_BYTES;
 use crate::packet::*;
 use crate::wire_properties::{List, clean, put};
+use crate::wire_v31::{PROTOCOL_BYTES, Protocol};
 use crate::{EncodeError, ReasonCode};
 
 /// Encodes `packet` and appends the bytes to `out`. After an error, `out` is unchanged.
@@ -33,7 +34,7 @@ pub fn encode(version: Version, packet: &Packet, out: &mut BytesMut) -> Result<u
     let before = out.len();
     if plain_publish(version, packet, out).is_none() {
         match version {
-            Version::V311 => v311(packet, out)?,
+            Version::V31 | Version::V311 => v311(packet, out)?,
             Version::V5 => v5(packet, out)?,
         }
     }
@@ -46,22 +47,26 @@ pub fn encode(version: Version, packet: &Packet, out: &mut BytesMut) -> Result<u
 fn plain_publish(version: Version, packet: &Packet, out: &mut BytesMut) -> Option<()> {
     let Packet::Publish(p) = packet else { return None };
     let is_bare = || p.subscription_ids.is_empty() && p.properties == MessageProperties::default();
-    let properties: &[u8] =
-        if version == Version::V311 { &[] } else { is_bare().then_some(&[0])? };
+    let properties: &[u8] = if version < Version::V5 { &[] } else { is_bare().then_some(&[0])? };
     let (topic, id) = (p.topic.as_str().as_bytes(), p.delivery.packet_id());
     let id = id.map(|id| id.get().to_be_bytes());
     let length = u16::try_from(topic.len()).ok()?.to_be_bytes();
     let parts: [&[u8]; 5] = [&length, topic, id.as_slice().as_flattened(), properties, &p.payload];
+    let flags = u8::from(p.delivery.dup()) << 3 | p.delivery.qos().as_u8() << 1;
+    frame(0x30 | flags | u8::from(p.retain), &parts, out);
+    Some(())
+}
+
+/// Appends a fixed header with the first byte `first`, and then a body that is not empty.
+fn frame(first: u8, parts: &[&[u8]], out: &mut BytesMut) {
     let mut left: usize = parts.iter().map(|part| part.len()).sum();
     out.reserve(left + 5);
-    let flags = u8::from(p.delivery.dup()) << 3 | p.delivery.qos().as_u8() << 1;
-    out.put_u8(0x30 | flags | u8::from(p.retain));
+    out.put_u8(first);
     while left > 0 {
         out.put_u8(left.to_le_bytes()[0] | u8::from(left > 0x7F) << 7);
         left >>= 7;
     }
     parts.iter().for_each(|part| out.extend_from_slice(part));
-    Some(())
 }
 
 /// Returns an upper bound on a packet's size in bytes. [`encode`] rejects packets that are too long
@@ -203,7 +208,11 @@ fn connect_v311(p: &Connect, out: &mut BytesMut) -> Result<(), MqttError> {
     if let Some(password) = &p.password {
         builder = builder.password(password.0.to_vec())?;
     }
-    write(&builder.build()?, out);
+    let mut standard = BytesMut::new();
+    write(&builder.build()?, &mut standard);
+    let header_bytes = 2 + standard[1..].iter().take_while(|byte| **byte & 0x80 != 0).count();
+    let protocol = Protocol { version: p.version, bridge: p.bridge };
+    frame(standard[0], &[&protocol.write(&standard[header_bytes + PROTOCOL_BYTES..])], out);
     Ok(())
 }
 

@@ -383,6 +383,7 @@ impl Node {
         self.members_changed(now);
         self.broker.handle_restored(BrokerView { now, state: &self.state }, before);
         self.broker.handle_retained_since(BrokerView { now, state: &self.state }, &old);
+        self.broker.handle_skipped(BrokerView { now, state: &self.state }, old.applied_index());
         self.with_api(now, |api, view| api.handle_restored(view));
         self.settle(now);
     }

@@ -34,6 +34,8 @@ pub(crate) struct Tending {
     /// The restart in progress, if any. The tuple holds the member's ID, its boot counter before
     /// the restart, and the time when the leader requested the restart.
     rebooting: Option<(NodeId, u64, Instant)>,
+    /// The members that the leader does not hear, and when it first noticed that.
+    unheard: BTreeMap<NodeId, Instant>,
     /// Whether this node has already logged its reminder to finish the cluster upgrade.
     pub(crate) has_advised_finish: bool,
 }
@@ -72,6 +74,7 @@ impl Node {
             }
             (self.tending.look_at, self.tending.rebooting) = (None, None);
             self.tending.healing.clear();
+            self.tending.unheard.clear();
             return;
         }
         if self.tending.look_at.is_some_and(|at| at > now.instant) {
@@ -86,8 +89,22 @@ impl Node {
         }
         self.reboot_healed(now.instant);
         self.expire_sessions(now.instant);
-        let dead = self.dead_members();
-        self.broker.publish_orphaned_wills(BrokerView { now, state: &self.state }, &dead);
+        let (dead, silent) = (self.dead_members(), self.silent_members(now.instant));
+        self.broker.publish_orphaned_wills(BrokerView { now, state: &self.state }, &dead, &silent);
+    }
+
+    /// Returns the members that count as down, each with the time since which it is unheard.
+    fn silent_members(&mut self, now: Instant) -> BTreeMap<NodeId, Instant> {
+        let before = core::mem::take(&mut self.tending.unheard);
+        let mut silent = BTreeMap::new();
+        for (id, one) in self.state.live_members() {
+            if id != self.node && !self.liveness.hears(id) {
+                let since = before.get(&id).copied().unwrap_or(now);
+                self.tending.unheard.insert(id, since);
+                silent.extend((one.status == MemberStatus::Down).then_some((id, since)));
+            }
+        }
+        silent
     }
 
     /// Proposes a no-op log entry when an MQTT session is due to expire. Sessions expire by the
@@ -112,8 +129,8 @@ impl Node {
     /// Returns the members that the leader presumes dead. The MQTT clients of a dead member are
     /// assumed to be disconnected. A member that falls silent without closing its connections might
     /// still be serving clients on the other side of a network partition. Silence is therefore not
-    /// enough for the leader to presume that a member is dead. A silent member is presumed dead
-    /// only after the autoclean timeout, when its status becomes `Cleaned`.
+    /// enough for the leader to presume that all its clients are gone. A silent member is presumed
+    /// dead only after the autoclean timeout, when its status becomes `Cleaned`.
     fn dead_members(&self) -> Vec<NodeId> {
         let members = self.state.live_members();
         let unheard = members.filter(|(id, _)| *id != self.node && !self.liveness.hears(*id));

@@ -122,6 +122,9 @@ pub struct MqttWill {
     /// The lifetime of the will message after it is published, in seconds.
     #[n(5)]
     pub expiry_s: Option<u32>,
+    /// The keep-alive of the client's connection in seconds, if it has one.
+    #[n(6)]
+    pub keep_alive_s: Option<u16>,
 }
 
 impl MqttWill {

@@ -9,7 +9,7 @@ use imbl::OrdMap;
 use mac::NodeId;
 use minicbor::{Decode, Encode};
 
-use crate::{MqttMessage, MqttSubscription};
+use crate::{MqttMessage, MqttSubscription, Qos2State};
 
 /// A reference from a session's queue entry to the event or message to deliver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -89,6 +89,8 @@ pub struct ClientSession {
     /// Used to distribute the messages of a shared subscription round-robin. For each shared
     /// subscription, the map holds the sequence number of the last message given to this session.
     pub turns: BTreeMap<String, u64>,
+    /// The unfinished QoS 2 exchanges.
+    pub qos2: Qos2State,
 }
 
 impl ClientSession {
@@ -182,6 +184,8 @@ pub(crate) struct SessionRecord {
     created_at: WallTime,
     #[n(11)]
     turns: Option<BTreeMap<String, u64>>,
+    #[n(12)]
+    qos2: Option<Qos2State>,
 }
 
 impl From<&ClientSession> for SessionRecord {
@@ -203,6 +207,7 @@ impl From<&ClientSession> for SessionRecord {
             dropped: session.dropped,
             created_at: session.created_at,
             turns: Some(session.turns.clone()).filter(|turns| !turns.is_empty()),
+            qos2: Some(session.qos2.clone()).filter(|qos2| *qos2 != Qos2State::default()),
         }
     }
 }
@@ -223,6 +228,7 @@ impl From<SessionRecord> for ClientSession {
             dropped: record.dropped,
             created_at: record.created_at,
             turns: record.turns.unwrap_or_default(),
+            qos2: record.qos2.unwrap_or_default(),
         }
     }
 }

@@ -9,14 +9,14 @@ use mac::{
 };
 use minicbor::{Decode, Encode};
 
-use crate::limits::{ITEM_OUTCOME_LEVEL, LATE_LEVEL};
+use crate::limits::{ITEM_OUTCOME_LEVEL, LATE_LEVEL, WILL_KEEP_ALIVE_LEVEL};
 use crate::model::{
     ApiKey, Application, Device, DeviceProfile, Gateway, MqttAccount, PasswordHash, QueueItem,
     Tenant, TenantUser, User,
 };
 use crate::{
     ClusterSettings, Id, ImportedDevice, MemberStatus, MqttMessage, MqttSubscription, MqttWill,
-    Nameplate, Stamp,
+    Nameplate, Qos2Ack, Qos2Publish, Stamp,
 };
 
 /// One Raft log entry, which holds a batch of proposals that the leader appended together.
@@ -315,6 +315,24 @@ pub enum Command {
     /// clears the topic's retained message.
     #[n(35)]
     PublishMessage(#[n(0)] MqttMessage),
+    /// Publish the QoS 2 message of a persistent session, unless the session already holds its
+    /// packet id. This command requires a cluster at feature level 10 or higher.
+    #[n(59)]
+    PublishQos2(#[n(0)] Box<Qos2Publish>),
+    /// Advance the QoS 2 exchanges of a persistent session. This command requires a cluster at
+    /// feature level 10 or higher.
+    #[n(60)]
+    AckQos2 {
+        /// Client identifier.
+        #[n(0)]
+        client_id: String,
+        /// The fencing token of the client's connection.
+        #[n(1)]
+        fence: u64,
+        /// The client's acknowledgements, oldest first.
+        #[n(2)]
+        acks: Vec<Qos2Ack>,
+    },
     /// Raise the cluster's feature level. A higher level enables commands and fields that were
     /// added in newer versions of Tern. The command is rejected if any member's version of Tern
     /// does not support the requested feature level.
@@ -467,6 +485,9 @@ impl Command {
         }
         if let Self::RecordTxAck(record) = self {
             record.requeue_for.take_if(|_| level < ITEM_OUTCOME_LEVEL);
+        }
+        if let Self::SetWill { will, .. } = self {
+            will.keep_alive_s.take_if(|_| level < WILL_KEEP_ALIVE_LEVEL);
         }
         if level >= 3 {
             return;

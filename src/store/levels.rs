@@ -3,7 +3,8 @@
 use crate::apply::IMPORT_LEVEL;
 use crate::limits::{
     BROKER_LEVEL, CLOCKS_LEVEL, DISSOLVE_LEVEL, ITEM_OUTCOME_LEVEL, LATE_LEVEL, LOOKUP_LEVEL,
-    MQTT_LIMITS_LEVEL, RETURN_LEVEL, SESSION_BATCHES_LEVEL, SESSIONS_LEVEL,
+    MQTT_LIMITS_LEVEL, QOS2_LEVEL, RETURN_LEVEL, SESSION_BATCHES_LEVEL, SESSIONS_LEVEL,
+    WILL_KEEP_ALIVE_LEVEL,
 };
 
 /// The instruction shown to an operator who tries to use a feature that the cluster has not enabled
@@ -23,6 +24,8 @@ const FEATURES: &[(u32, &str)] = &[
     (LATE_LEVEL, "frames that a cut-off node has kept, if newer ones of the device came first"),
     (RETURN_LEVEL, "cluster.autoclean, `tern cluster set`, and longer queues of MQTT sessions"),
     (BROKER_LEVEL, "MQTT rules, imported passwords, shared subscriptions and stored wills"),
+    (QOS2_LEVEL, "QoS 2 exchanges of MQTT sessions that go on at another node"),
+    (WILL_KEEP_ALIVE_LEVEL, "wills behind a silent node as soon as their keep-alive is over"),
     (DISSOLVE_LEVEL, "joining another cluster that discovery finds, while this one is empty"),
     (crate::limits::ABP_RESTART_LEVEL, "the receive windows of an ABP device that restarts"),
     (ITEM_OUTCOME_LEVEL, "downlinks that stay queued if they reached no gateway"),

@@ -104,6 +104,13 @@ pub const ITEM_OUTCOME_LEVEL: u32 = 10;
 pub const MERGE_LEVEL: u32 = 10;
 /// Maximum number of devices or events that one command merges.
 pub const MERGE_ITEMS_MAX: usize = 256;
+/// From this feature level on, the cluster replicates the QoS 2 exchanges of persistent sessions.
+pub const QOS2_LEVEL: u32 = 10;
+/// Maximum number of a session's QoS 2 deliveries that await a PUBCOMP. A broker has far fewer in
+/// flight.
+pub const AWAITING_COMP_MAX: usize = 1_024;
+/// From this feature level on, a stored will contains the keep-alive of its client.
+pub const WILL_KEEP_ALIVE_LEVEL: u32 = 10;
 /// Maximum number of MQTT will messages that the cluster stores.
 pub const WILLS_MAX: usize = 50_000;
 /// Maximum total size of the stored MQTT will messages, in bytes.

@@ -1,5 +1,7 @@
 //! Tests sessions, wills and shared subscriptions of MQTT clients that use several nodes.
 
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use mqtt::Qos::{AtLeastOnce, AtMostOnce, ExactlyOnce};
@@ -106,6 +108,39 @@ fn will_on_node_death() {
     brokers.nodes[0].start_again();
     brokers.client(0, "writer").publish("wills", "end", AtLeastOnce).unwrap();
     assert_eq!(watchers[1].take(4), ["moves", "dies", "delays", "end"]);
+}
+
+/// Sends a CONNECT and `bytes` in one write, and waits until the broker's bytes end with `answer`.
+fn exchange(broker: SocketAddr, config: &ClientConfig, bytes: &[u8], answer: &[u8]) -> TcpStream {
+    let mut client = mqtt::Client::new(clock::Instant::from_secs(1), config.clone());
+    let mut stream = TcpStream::connect(broker).unwrap();
+    stream.set_read_timeout(Some(SOON)).unwrap();
+    stream.write_all(&[&client.poll_transmit().unwrap()[..], bytes].concat()).unwrap();
+    let (mut got, mut byte) = (Vec::new(), [0]);
+    while !got.ends_with(answer) {
+        stream.read_exact(&mut byte).unwrap();
+        got.extend(byte);
+    }
+    stream
+}
+
+#[test]
+fn a_client_of_a_frozen_node_leaves_its_will_and_ends_its_qos_2_exchange_elsewhere() {
+    let brokers = Brokers::start();
+    let mut watcher = brokers.client(1, "watcher");
+    watcher.subscribe("wills", ExactlyOnce).unwrap();
+    let mut config = brokers.config("till").persistent(60);
+    config.connect.version = mqtt::Version::V311;
+    config.connect.keep_alive_secs = 6;
+    config.connect.will = Some(will("offline", 0));
+    let publish = |first: u8| [&[first][..], b"\x0d\0\x05wills\0\x07once"].concat();
+    let _frozen = exchange(brokers.nodes[2].mqtt(), &config, &publish(0x34), b"\x50\x02\0\x07");
+    brokers.nodes[2].signal("STOP");
+    assert_eq!(watcher.take(2), ["once", "offline"]);
+    let again = [&publish(0x3C)[..], b"\x62\x02\0\x07"].concat();
+    let _back = exchange(brokers.nodes[0].mqtt(), &config, &again, b"\x70\x02\0\x07");
+    brokers.client(0, "writer").publish("wills", "end", ExactlyOnce).unwrap();
+    assert_eq!(watcher.take(1), ["end"]);
 }
 
 #[test]

@@ -96,6 +96,7 @@ impl Broker {
     /// sent in one batch.
     pub fn tell_peers(&mut self, view: BrokerView<'_>) {
         self.deliver_early(view, view.state.applied_index());
+        self.copies.take_up_to(view.state.applied_index());
         self.relay.work(view.now.instant, &self.routes);
         for (to, letter) in self.relay.letters.drain(..) {
             let bytes = PeerMessage::Broker(letter).encode().into();
@@ -128,23 +129,38 @@ impl Broker {
         message: &Message,
         member: Option<(String, String)>,
     ) {
-        if to.is_empty() {
-            return;
+        if !to.is_empty() {
+            let forwarded = Forwarded { member, ..self.forwarded(view, message) };
+            self.send_forwarded(view, to, message, forwarded);
         }
+    }
+
+    /// Returns a message in the form in which it travels to all subscribers on another node.
+    pub(super) fn forwarded(&self, view: BrokerView<'_>, message: &Message) -> Forwarded {
         let lasts = message.expires_at.map(|at| at.since(view.now.wall).as_millis());
-        let forwarded = Forwarded {
+        Forwarded {
             message: MqttMessage { expires_at: None, ..message.to_stored(false, None) },
             lasts_ms: lasts.and_then(|lasts| u64::try_from(lasts).ok()),
             after: view
                 .state
                 .retained(message.topic.as_str())
                 .map_or(self.will_at, |_| self.retained_at),
-            member,
+            member: None,
+            copy_of: None,
             behind: self
                 .lines
                 .get(message.topic.as_str())
                 .and_then(|line| line.ahead.last().copied()),
-        };
+        }
+    }
+
+    pub(super) fn send_forwarded(
+        &mut self,
+        view: BrokerView<'_>,
+        to: &Targets,
+        message: &Message,
+        forwarded: Forwarded,
+    ) {
         let tickets = self.relay.forward(view.now.instant, to, forwarded);
         if message.qos > Qos::AtMostOnce
             && let Some(stream) = self.names.get(&message.publisher)
@@ -155,20 +171,20 @@ impl Broker {
     }
 
     fn take_forwarded(&mut self, view: BrokerView<'_>, age: Duration, forwarded: Forwarded) {
-        let Forwarded { message, lasts_ms, after, member, behind } = forwarded;
+        let Forwarded { message, lasts_ms, after, member, behind, copy_of } = forwarded;
         let Some(message) = Message::from_stored(&message) else { return };
         let left = lasts_ms.map(|lasts| Duration::from_millis(lasts).saturating_sub(age));
         let expires_at = left.map(|left| view.now.wall.saturating_add(left));
-        self.early.push_back(Early {
-            until: view.now.instant + EARLY_LASTS,
-            after,
-            behind: behind.filter(|request| !self.retained_by.contains(request)),
-            // If the sending node's clock runs fast, that node overestimates the message's age.
-            // Subtract 1/32 of the reported age as a margin for clock drift.
-            source: Source::Forwarded(view.now.instant.saturating_sub(age - age / 32)),
-            member,
-            message: Arc::new(Message { expires_at, ..message }),
-        });
+        // If the sending node's clock runs fast, that node overestimates the message's age.
+        // Subtract 1/32 of the reported age as a margin for clock drift.
+        let source = Source::Forwarded(view.now.instant.saturating_sub(age - age / 32));
+        let message = Arc::new(Message { expires_at, ..message });
+        if let Some(index) = copy_of {
+            return self.take_copy(view, index, source, message);
+        }
+        let until = view.now.instant + EARLY_LASTS;
+        let behind = behind.filter(|request| !self.retained_by.contains(request));
+        self.early.push_back(Early { until, after, behind, source, member, message });
     }
 
     /// Called when a retained message has been committed. Retained messages travel through the Raft

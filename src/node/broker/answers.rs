@@ -75,6 +75,11 @@ impl Broker {
     }
 
     fn give(&mut self, view: BrokerView<'_>, stream: StreamId, answer: Answer) {
+        if let Packet::Suback(ack) | Packet::Unsuback(ack) = &answer.packet
+            && let Some(client) = self.clients.get_mut(&stream)
+        {
+            client.order.subscribing.remove(&ack.packet_id);
+        }
         self.send(view, stream, answer.packet);
         self.send_retained(view, stream, &answer.retained);
     }

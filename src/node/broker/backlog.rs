@@ -64,6 +64,12 @@ impl Broker {
     /// * `before`: the value of `next_event()` just before the snapshot was installed.
     pub fn handle_restored(&mut self, view: BrokerView<'_>, before: u64) {
         self.remembered.clear();
+        // The snapshot might hide that a client was connected to another node.
+        self.parked.retain(|name, parked| {
+            let session = view.state.client_session(name);
+            parked.elsewhere |= session.is_some_and(|session| session.fence != parked.fence);
+            session.is_some()
+        });
         let now = view.now.instant;
         if before < view.state.next_event() && !self.routes.is_empty() {
             self.backlog.get_or_insert(Backlog {

@@ -5,12 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use clock::{Instant, WallTime};
-use mqtt::{Connect, Connection, Event, PacketId, Session, SubscribeOptions, TopicFilter};
+use mqtt::{Connect, Connection, PacketId, Qos, Session, SubscribeOptions, TopicFilter};
 use store::model::MqttAccount;
 use store::{MqttAction, Stamp, State, client_id_in};
 
 use super::answers::Answer;
 use super::message::Held;
+use super::order::{Order, Unacknowledged};
+use super::qos2::Uncommitted;
 use super::relay::Tickets;
 use super::retained_delivery::WantsRetained;
 use super::wills::LastWill;
@@ -102,9 +104,10 @@ pub(crate) struct Client {
     /// acknowledgement stays pending until the other nodes have confirmed the corresponding
     /// publish, subscribe or unsubscribe operation.
     pub(crate) answers: Vec<Answer>,
-    /// The broker postpones these subscription changes until the cluster has stored a session for
-    /// the client in the replicated state.
-    pub(crate) postponed: Vec<Event>,
+    pub(crate) order: Order,
+    pub(crate) unacknowledged_qos1: Unacknowledged,
+    pub(crate) unacknowledged_qos2: Unacknowledged,
+    pub(crate) qos2: Uncommitted,
     /// Whether the client is on the broker's list of connections that have output to flush.
     pub(crate) unflushed: bool,
     /// Number of messages that were dropped because the client read too slowly.
@@ -125,9 +128,9 @@ pub(crate) struct Client {
     /// the cluster to remove these messages from the session's queue. The cluster might not have
     /// committed the removal yet.
     pub(crate) told: BTreeSet<u64>,
-    /// The queue position of each QoS 2 message that awaits a PUBCOMP, keyed by packet id. A QoS 2
-    /// message stays queued until its PUBCOMP, because some clients pass a message to the
-    /// application only when the PUBREL arrives.
+    /// The queue position of each QoS 2 message that awaits a PUBCOMP, keyed by packet id. If the
+    /// exchange is not replicated, the message stays queued until its PUBCOMP, because some clients
+    /// pass a message to the application only when the PUBREL arrives.
     pub(crate) releasing: BTreeMap<PacketId, u64>,
     /// The retained messages that the broker has yet to send for new subscriptions, keyed by topic
     /// filter.
@@ -166,7 +169,10 @@ impl Client {
             will: None,
             tickets: Tickets::new(),
             answers: Vec::new(),
-            postponed: Vec::new(),
+            order: Order::default(),
+            unacknowledged_qos1: Unacknowledged::default(),
+            unacknowledged_qos2: Unacknowledged::default(),
+            qos2: Uncommitted::default(),
             unflushed: false,
             dropped: 0,
             next_place: 0,
@@ -197,6 +203,14 @@ impl Client {
     /// `None` if the client has not logged in yet.
     pub(crate) fn stamp(&self) -> Option<Stamp> {
         self.identity.as_ref().map(|identity| identity.stamp)
+    }
+
+    /// Returns the client's unacknowledged messages of QoS 1 or 2.
+    pub(crate) fn unacknowledged(&mut self, qos: Qos) -> &mut Unacknowledged {
+        match qos {
+            Qos::AtMostOnce | Qos::AtLeastOnce => &mut self.unacknowledged_qos1,
+            Qos::ExactlyOnce => &mut self.unacknowledged_qos2,
+        }
     }
 
     /// Returns the time of the client's next timeout.

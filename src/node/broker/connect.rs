@@ -17,7 +17,7 @@ use super::deliver::took;
 use super::parked::{Parked, last_place};
 use super::publish::Verdict;
 use super::{
-    Broker, BrokerView, LastWill, Note, PARKED_MAX, PASSWORDS_MAX, REMEMBERED_MAX, Waiting,
+    Broker, BrokerView, LastWill, Note, PARKED_MAX, PASSWORDS_MAX, REMEMBERED_MAX, Waiting, qos2,
 };
 use crate::effect::{Effect, Secret};
 use crate::input::{StreamId, Token};
@@ -216,10 +216,13 @@ impl Broker {
         };
         client.fence = Some(*fence);
         let name = client.name().to_owned();
-        if let Some(parked) = self.parked.remove(&name)
-            && *present
-        {
-            let (state, taken, releasing) = parked.into_parts(view.state, &name);
+        let parked = self.parked.remove(&name);
+        if *present {
+            let parts = parked.map(|parked| parked.into_parts(view.state, &name));
+            let (mut state, taken, releasing) = parts.unwrap_or_default();
+            if let Some(stored) = view.state.client_session(&name) {
+                qos2::resume(&mut state, stored.qos2.awaiting_comp());
+            }
             if let Ok(session) = Session::restore(self.config.session, state) {
                 let last = taken.iter().chain(releasing.values()).max().copied().unwrap_or(0);
                 client.next_place = 1 + last_place(&session).max(last);
@@ -302,6 +305,7 @@ impl Broker {
     pub(super) fn end(&mut self, view: BrokerView<'_>, stream: StreamId, reason: ReasonCode) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         client.connection.disconnect(reason);
+        client.order.is_ending = true;
         self.settle(view, stream);
     }
 
@@ -346,7 +350,7 @@ impl Broker {
             self.deadlines.remove(&(at, stream));
         }
         self.effects.push_back(Effect::Close { stream });
-        if !self.serving && closed.cause != CloseCause::StreamEnded {
+        if !self.serving && !client.connection.has_stream_ended() {
             self.closing.insert(stream);
         }
         let will = client.will.take();
@@ -367,10 +371,15 @@ impl Broker {
         let lives_s = changed.unwrap_or(client.expiry_s);
         let ends = lives_s == 0;
         let goes_on = client.fence.is_some() && !ends;
-        if !goes_on && matches!(closed.cause, CloseCause::ClientLeft { .. }) {
+        let has_left = matches!(closed.cause, CloseCause::ClientLeft { .. });
+        if !has_left {
+            self.withdraw(view, stream);
+        }
+        if goes_on {
+            self.keep_qos2(stream, &name);
+        }
+        if has_left {
             self.leave_behind(stream);
-        } else {
-            self.withdraw(view, stream, goes_on.then_some(&*name));
         }
         if let Some(fence) = client.fence {
             let client_id = name.clone();
@@ -381,7 +390,7 @@ impl Broker {
             client.session.disconnected();
             if !ends && self.parked.len() < PARKED_MAX {
                 let parked =
-                    Parked::new(client.session.into_state(), client.told, client.releasing);
+                    Parked::new(client.session.into_state(), client.told, client.releasing, fence);
                 self.parked.insert(name.clone(), parked);
             }
         }
@@ -427,23 +436,27 @@ impl Broker {
     ) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
         let said_again = client.said_again.remove(&packet_id);
-        let is_v311 = client.connection.version() == Version::V311;
+        let is_v311 = client.connection.version() < Version::V5;
         if is_v311 && reason == ReasonCode::QuotaExceeded && !said_again {
             client.session.refuse_publish(packet_id);
             return self.end(view, stream, reason);
         }
-        let ack = mqtt::Ack::new(packet_id, reason);
         let packet = match qos {
             mqtt::Qos::AtMostOnce => return,
-            mqtt::Qos::AtLeastOnce => Packet::Puback(ack),
+            mqtt::Qos::AtLeastOnce => Packet::Puback,
             mqtt::Qos::ExactlyOnce => {
                 if reason.is_error() {
                     client.session.refuse_publish(packet_id);
                 }
-                Packet::Pubrec(ack)
+                Packet::Pubrec
             }
         };
-        self.answer_publish(view, stream, packet);
+        client.unacknowledged(qos).finish(packet_id, reason);
+        while let Some(client) = self.clients.get_mut(&stream)
+            && let Some((packet_id, reason)) = client.unacknowledged(qos).pop()
+        {
+            self.answer_publish(view, stream, packet(mqtt::Ack::new(packet_id, reason)));
+        }
         self.settle(view, stream);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clock::Instant;
 use mqtt::{
-    Ack, LOOKUP_BUDGET, Outgoing, Packet, Qos, ReasonCode, SendError, Session, SubscribeOptions,
+    LOOKUP_BUDGET, Outgoing, Packet, Qos, ReasonCode, SendError, Session, SubscribeOptions,
 };
 use store::{Change, Command, EventRow, Pointer, State};
 
@@ -102,8 +102,8 @@ impl Broker {
             Change::ClientTaken { client_id, fence, .. } => {
                 self.handle_fenced(view, client_id, *fence, ReasonCode::SessionTakenOver);
             }
-            // A session's in-flight message state exists only on the node that the client was
-            // connected to. When the client starts a clean session, that node discards its saved
+            // Only the node that the client was connected to knows which queued messages it has
+            // sent. When the client starts a clean session, that node discards its saved
             // state for the client. The node keeps the in-flight message state when the client
             // resumes its session, even if the client resumes it on another node.
             Change::ClientOpened { client_id, present: false, .. } => {
@@ -159,6 +159,7 @@ impl Broker {
         // Do not deliver QoS 1 and 2 messages directly to a persistent session, because the session
         // receives them through its replicated queue.
         if client.persistent && qos > Qos::AtMostOnce
+            || !client.connection.is_open()
             || matches!(source, Source::Event(sequence) if sequence < client.events_from)
             || !identity.reads(view.state, message.topic.as_str())
         {
@@ -368,25 +369,6 @@ impl Broker {
         }
     }
 
-    pub(super) fn handle_pubrec(&mut self, view: BrokerView<'_>, stream: StreamId, ack: &Ack) {
-        let Some(client) = self.clients.get_mut(&stream) else { return };
-        let acked = client.session.handle_pubrec(ack.packet_id, ack.reason);
-        if let Some(pubrel) = acked.pubrel {
-            let _ = client.connection.send(view.now.instant, Packet::Pubrel(pubrel));
-            let place = acked.released.and_then(|held| held.place);
-            return client.releasing.extend(place.map(|place| (ack.packet_id, place)));
-        }
-        self.acked(view, stream, |_| acked.released);
-    }
-
-    pub(super) fn handle_pubcomp(&mut self, view: BrokerView<'_>, stream: StreamId, ack: &Ack) {
-        let Some(client) = self.clients.get_mut(&stream) else { return };
-        let _ = client.session.handle_pubcomp(ack.packet_id);
-        let place = client.releasing.remove(&ack.packet_id);
-        took(client, place, view.now.instant);
-        self.acked(view, stream, |_| None);
-    }
-
     /// Asks the cluster to remove acknowledged messages from the client's replicated queue.
     pub(super) fn tell_taken(&mut self, view: BrokerView<'_>, stream: StreamId) {
         let Some(client) = self.clients.get_mut(&stream) else { return };
@@ -396,6 +378,8 @@ impl Broker {
             return;
         }
         client.tell_at = None;
+        self.propose_qos2(stream, None);
+        let Some(client) = self.clients.get_mut(&stream) else { return };
         let (Some(fence), false) = (client.fence, client.taken.is_empty()) else { return };
         let taken = core::mem::take(&mut client.taken);
         let client_id = client.name().to_owned();

@@ -76,6 +76,7 @@ const fn waits(waiting: &Waiting) -> Option<StreamId> {
         | Waiting::Share(stream)
         | Waiting::Publish { stream, .. }
         | Waiting::Subscribe { stream, .. }
+        | Waiting::Qos2 { stream, .. }
         | Waiting::Beside { stream, .. } => Some(*stream),
         Waiting::Left { .. } | Waiting::Nobody => None,
     }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::{Duration, WallTime};
-use mqtt::{Delivery, MessageProperties, PacketId, Publish, Qos, TopicName, Will};
+use mqtt::{
+    Delivery, MessageProperties, OWN_PACKET_ID_MAX, PacketId, Publish, Qos, TopicName, Will,
+};
 use store::{EventRow, MqttMessage};
 
 /// A published message and the name of its publisher.
@@ -142,7 +144,8 @@ impl Held {
     /// queue is the same on every node, so a message keeps its packet ID if the client reconnects
     /// to another node. The client can therefore distinguish retransmissions from new messages.
     pub(crate) fn lasting_id(&self) -> Option<PacketId> {
-        PacketId::new(0x8000 | u16::try_from(self.place? % 0x8000).ok()?)
+        let first = OWN_PACKET_ID_MAX + 1;
+        PacketId::new(first | u16::try_from(self.place? % u64::from(first)).ok()?)
     }
 
     /// Builds the PUBLISH packet for the client. Returns `None` if the message has expired.

@@ -6,15 +6,9 @@
 //! state. While the client is connected, its node also keeps a working copy of the persistent
 //! session. QoS 1 and 2 messages reach a persistent session only through the session's replicated
 //! queue. After the cluster has committed a message to a session's queue, the message is delivered
-//! even if the client's node crashes. All other messages bypass the Raft log and go directly to the
+//! even if the client's node crashes. Retained messages, wills, and the QoS 2 messages of
+//! persistent sessions reach all nodes through the Raft log. All other messages go directly to the
 //! nodes that have a subscriber.
-//!
-//! A client might receive a QoS 2 message twice if its node crashes. The progress of each QoS 2
-//! exchange is stored only in the memory of the client's node. After a crash, the broker no longer
-//! knows how far each QoS 2 exchange had progressed. The broker has to restart each queued QoS 2
-//! exchange by resending the PUBLISH. A client forgets a packet ID when it receives the PUBREL. If
-//! the client has already forgotten the packet ID, it cannot recognise the resent PUBLISH as a
-//! duplicate.
 
 mod abroad;
 mod answers;
@@ -22,12 +16,15 @@ mod backlog;
 mod backpressure;
 mod client;
 mod connect;
+mod copies;
 mod deliver;
 mod farewell;
 mod figures;
 mod message;
+mod order;
 mod parked;
 mod publish;
+mod qos2;
 mod relay;
 mod retained;
 mod retained_delivery;
@@ -44,9 +41,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use clock::{Duration, Instant, Now};
+use mqtt::PacketKind::{Puback, Pubcomp, Pubrec};
 use mqtt::{
-    CloseCause, Connection, ConnectionConfig, Event, Packet, ReasonCode, Session, SessionLimits,
-    TopicIndex,
+    Ack, CloseCause, Connection, ConnectionConfig, Event, Packet, ReasonCode, Session,
+    SessionLimits, TopicIndex,
 };
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -186,12 +184,13 @@ pub struct Broker {
     routes: TopicIndex<StreamId, deliver::Route>,
     relay: relay::Relay,
     early: VecDeque<abroad::Early>,
+    copies: copies::Copies,
     /// Other nodes announce the Raft log index of each subscription change that they commit. This
     /// field holds the highest index announced so far.
     subscribed_at: u64,
     /// Raft log index of the newest retained message.
     retained_at: u64,
-    /// Raft log index of the most recently published Last Will. Retained wills are not counted.
+    /// Raft log index of the newest will or QoS 2 message that is not retained.
     will_at: u64,
     /// The IDs of the most recent proposals that stored a retained message, newest first.
     retained_by: VecDeque<RequestId>,
@@ -212,6 +211,8 @@ pub struct Broker {
     deadlines: BTreeSet<(Instant, StreamId)>,
     armed: BTreeMap<StreamId, Instant>,
     waiting: BTreeMap<RequestId, (Waiting, Command)>,
+    /// The proposals that postponed packets wait for, with the client that sent the packets.
+    awaited: BTreeMap<RequestId, StreamId>,
     /// The proposals that are waiting to be retried. While any retry is pending, new proposals are
     /// appended to this list too, so that proposals stay in order. When the retry delay expires,
     /// the broker submits all the listed proposals to Raft, in order.
@@ -303,6 +304,7 @@ impl Broker {
             names: BTreeMap::new(),
             routes: TopicIndex::default(),
             early: VecDeque::new(),
+            copies: copies::Copies::default(),
             subscribed_at: 0,
             retained_at: 0,
             will_at: 0,
@@ -316,6 +318,7 @@ impl Broker {
             deadlines: BTreeSet::new(),
             armed: BTreeMap::new(),
             waiting: BTreeMap::new(),
+            awaited: BTreeMap::new(),
             again: Vec::new(),
             again_at: None,
             checking: BTreeMap::new(),
@@ -501,42 +504,37 @@ impl Broker {
         if core::mem::replace(&mut client.settling, true) {
             return;
         }
-        loop {
-            let Some(client) = self.clients.get_mut(&stream) else { return };
-            let Some(event) = client.connection.poll_event() else {
-                client.settling = false;
-                break;
-            };
+        while let Some(event) = self.next_event(view, stream) {
             self.handle_event(view, stream, event);
         }
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        client.settling = false;
         self.pump(view, stream);
         self.flush(stream);
         self.arm(stream);
     }
 
     fn handle_event(&mut self, view: BrokerView<'_>, stream: StreamId, event: Event) {
-        if let Event::Subscribe(_) | Event::Unsubscribe { .. } = event
-            && let Some(client) = self.clients.get_mut(&stream)
-            && !client.postponed.is_empty()
-        {
-            return client.postponed.push(event);
-        }
+        let Some(client) = self.clients.get_mut(&stream) else { return };
+        let is_wrong = |kind, ack: &Ack| client.session.is_wrong_ack(kind, ack.packet_id);
         match event {
             Event::Connect(connect) => self.connect(view, stream, connect),
             Event::Publish(publish) => self.handle_publish(view, stream, publish),
+            Event::Puback(ack) if is_wrong(Puback, &ack) => client.connection.reject_ack(Puback),
+            Event::Pubrec(ack) if is_wrong(Pubrec, &ack) => client.connection.reject_ack(Pubrec),
+            Event::Pubcomp(ack) if is_wrong(Pubcomp, &ack) => client.connection.reject_ack(Pubcomp),
             Event::Puback(ack) => {
                 self.acked(view, stream, |session| session.handle_puback(ack.packet_id).ok())
             }
             Event::Pubrec(ack) => self.handle_pubrec(view, stream, &ack),
-            Event::Pubcomp(ack) => self.handle_pubcomp(view, stream, &ack),
-            Event::Pubrel(ack) => {
-                if let Some(client) = self.clients.get_mut(&stream) {
-                    let pubcomp = client.session.handle_pubrel(ack.packet_id);
-                    self.send(view, stream, Packet::Pubcomp(pubcomp));
-                }
+            Event::Pubcomp(ack) => self.handle_pubcomp(view, stream, ack.packet_id),
+            Event::Pubrel(ack) => self.handle_pubrel(view, stream, ack.packet_id),
+            Event::Subscribe(subscribe) => {
+                client.order.subscribing.insert(subscribe.packet_id);
+                self.handle_subscribe(view, stream, subscribe);
             }
-            Event::Subscribe(subscribe) => self.handle_subscribe(view, stream, subscribe),
             Event::Unsubscribe { packet_id, filters } => {
+                client.order.subscribing.insert(packet_id);
                 self.unsubscribe(view, stream, packet_id, filters);
             }
             Event::Closed(closed) => self.closed(view, stream, &closed),
@@ -563,7 +561,8 @@ impl Broker {
             client.handed_over += bytes.len();
             self.effects.push_back(Effect::Write { stream, bytes });
         }
-        let waits = client.answers.len() >= answers::ANSWERS_MAX || !client.postponed.is_empty();
+        let waits =
+            client.answers.len() >= answers::ANSWERS_MAX || !client.order.postponed.is_empty();
         let pause = waits || self.throttled.contains(&stream) || !client.connection.wants_bytes();
         if pause != client.paused {
             client.paused = pause;

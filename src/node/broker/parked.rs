@@ -23,6 +23,8 @@ pub(super) struct Parked {
     /// Whether the client has connected to another node after it left this node. The client might
     /// have acknowledged messages on another node, which would make this struct out of date.
     pub(super) elsewhere: bool,
+    /// The fencing token of the connection that has ended.
+    pub(super) fence: u64,
 }
 
 impl Parked {
@@ -30,8 +32,9 @@ impl Parked {
         state: SessionState<Held>,
         taken: BTreeSet<u64>,
         releasing: BTreeMap<PacketId, u64>,
+        fence: u64,
     ) -> Self {
-        Self { state, taken, releasing, elsewhere: false }
+        Self { state, taken, releasing, elsewhere: false, fence }
     }
 
     /// Forgets that a QoS 2 message with this packet ID was received. If the client resends the
@@ -51,7 +54,7 @@ impl Parked {
         log: &State,
         client_id: &str,
     ) -> (SessionState<Held>, BTreeSet<u64>, BTreeMap<PacketId, u64>) {
-        let Self { mut state, mut taken, mut releasing, elsewhere } = self;
+        let Self { mut state, mut taken, mut releasing, elsewhere, .. } = self;
         taken.retain(|place| is_queued(log, client_id, *place));
         if elsewhere {
             let is_held =

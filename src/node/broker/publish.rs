@@ -9,15 +9,16 @@
 use std::sync::Arc;
 
 use lorawan::DevEui;
-use mqtt::{Incoming, Publish, ReasonCode, SessionError, TopicName};
+use mqtt::{Delivery, Incoming, Publish, ReasonCode, TopicName};
 use rand_chacha::rand_core::Rng;
 use store::model::{ItemState, MqttAccount, QueueItem};
-use store::{Command, Id, MqttAction, Refusal, Reply};
+use store::{Command, Id, MqttAction, Qos2Publish, Refusal, Reply};
 
 use super::client::Identity;
 use super::deliver::wants_queue;
 use super::message::Message;
-use super::{Broker, BrokerView, Note, Waiting};
+use super::retained::delivered_at_commit;
+use super::{Broker, BrokerView, Note, Waiting, qos2};
 use crate::command_down;
 use crate::input::StreamId;
 
@@ -36,20 +37,13 @@ impl Broker {
         if let (true, Some(packet_id)) = (publish.delivery.dup(), packet_id) {
             client.said_again.insert(packet_id);
         }
-        match client.session.handle_publish(publish.delivery) {
-            Ok(Incoming::New) => {}
-            Ok(Incoming::Duplicate) => {
-                if let Some(packet_id) = packet_id
-                    && !self.is_undecided(stream, &identity.name, packet_id)
-                {
-                    self.acknowledge(view, stream, packet_id, qos, ReasonCode::Success);
-                }
-                return;
-            }
-            Err(SessionError::TooManyAwaitingRel { .. }) => {
-                return self.end(view, stream, ReasonCode::ReceiveMaximumExceeded);
-            }
-            Err(_) => return self.end(view, stream, ReasonCode::ProtocolError),
+        let replicated = packet_id.filter(|id| {
+            qos == mqtt::Qos::ExactlyOnce
+                && qos2::is_replicated(view.state, client)
+                && !client.session.state().awaiting_rel.contains(id)
+        });
+        if !self.is_new(view, stream, publish.delivery, replicated.is_some()) {
+            return;
         }
         let downlink = match self.judge(view, &identity, &publish.topic, &publish.payload) {
             Verdict::Refused(reason) => {
@@ -59,15 +53,21 @@ impl Broker {
                 return;
             }
             Verdict::Plain => None,
-            Verdict::Downlink(command) => Some(*command),
+            Verdict::Downlink(downlink) => Some(downlink),
         };
         let message = Message::from_publish(view.now.wall, publish, &identity.name);
-        // The fencing token lets the cluster reject messages from a client's old connection. Attach
-        // the fencing token only at QoS 1, where the client's retransmission makes up for a
-        // rejected message. The client resends a rejected QoS 1 message on its new connection,
-        // possibly to another node. At QoS 2, this node would discard the client's retransmission
-        // as a duplicate. A QoS 2 message would be lost if the cluster rejected the original and
-        // this node discarded the retransmission.
+        if let Some(id) = replicated {
+            let command = Command::PublishQos2(Box::new(Qos2Publish {
+                message: message.to_stored(true, fence),
+                packet_id: id.get(),
+                downlink: downlink.map(|downlink| *downlink),
+            }));
+            return self.decide(view, stream, packet_id, qos, Some(command));
+        }
+        let downlink = downlink.map(|downlink| enqueue(*downlink));
+        // The fencing token lets the cluster reject messages from a client's old connection, which
+        // the client then resends. A QoS 2 message gets no token here, because this node would
+        // discard the resent message as a duplicate.
         let fence = fence.filter(|_| qos == mqtt::Qos::AtLeastOnce);
         let stored = self.spread(view, message, fence);
         // A PUBLISH that requests a LoRaWAN downlink is also delivered to subscribers, like any
@@ -79,11 +79,45 @@ impl Broker {
             (Some(downlink), Some(stored)) => {
                 let beside = packet_id.filter(|_| qos == mqtt::Qos::AtLeastOnce);
                 let beside = beside.map(|packet_id| Waiting::Beside { stream, packet_id });
-                self.propose(beside.unwrap_or(Waiting::Nobody), stored);
+                self.propose_message(stream, beside.unwrap_or(Waiting::Nobody), stored);
                 self.decide(view, stream, packet_id, qos, Some(downlink));
             }
             (downlink, stored) => self.decide(view, stream, packet_id, qos, downlink.or(stored)),
         }
+    }
+
+    /// Notes that a PUBLISH needs an acknowledgement, and returns whether its message is new. A
+    /// repeated QoS 2 message is acknowledged as soon as the original is safe.
+    ///
+    /// * `replicated`: whether the cluster, instead of this node, remembers the packet id.
+    fn is_new(
+        &mut self,
+        view: BrokerView<'_>,
+        stream: StreamId,
+        delivery: Delivery,
+        replicated: bool,
+    ) -> bool {
+        let Some(client) = self.clients.get_mut(&stream) else { return false };
+        let (qos, Some(id)) = (delivery.qos(), delivery.packet_id()) else { return true };
+        let is_pending = qos == mqtt::Qos::ExactlyOnce && client.unacknowledged_qos2.is_pending(id);
+        let is_new = if replicated {
+            !is_pending && !qos2::awaits_rel(view.state, client, id)
+        } else if let Ok(incoming) = client.session.handle_publish(delivery) {
+            incoming == Incoming::New
+        } else {
+            self.end(view, stream, ReasonCode::ReceiveMaximumExceeded);
+            return false;
+        };
+        if is_new || !is_pending {
+            client.unacknowledged(qos).push(id);
+        }
+        if !is_new && !is_pending {
+            let name = client.name().to_owned();
+            if replicated || !self.is_undecided(stream, &name, id) {
+                self.acknowledge(view, stream, id, qos, ReasonCode::Success);
+            }
+        }
+        is_new
     }
 
     /// Publishes a client's will message, if the client's account is still allowed to publish that
@@ -98,7 +132,7 @@ impl Broker {
         let downlink = match self.judge(view, identity, topic, payload) {
             Verdict::Refused(_) => return,
             Verdict::Plain => None,
-            Verdict::Downlink(command) => Some(*command),
+            Verdict::Downlink(downlink) => Some(enqueue(*downlink)),
         };
         let stored = self.spread(view, message, None);
         for command in stored.into_iter().chain(downlink) {
@@ -156,7 +190,7 @@ impl Broker {
             return Verdict::Plain;
         };
         match self.downlink(view, application, dev_eui, payload) {
-            Ok(command) => Verdict::Downlink(Box::new(command)),
+            Ok(item) => Verdict::Downlink(Box::new((dev_eui, item))),
             Err(error) => {
                 self.notes.push(Note::BadCommand { topic: topic.as_str().to_owned(), error });
                 Verdict::Refused(ReasonCode::PayloadFormatInvalid)
@@ -170,7 +204,7 @@ impl Broker {
         application: Id,
         dev_eui: DevEui,
         payload: &[u8],
-    ) -> Result<Command, String> {
+    ) -> Result<QueueItem, String> {
         let down = command_down::parse(dev_eui, payload).map_err(|error| error.to_string())?;
         let registered = view.state.device(dev_eui);
         if registered.is_none_or(|device| device.application_id != application) {
@@ -178,7 +212,7 @@ impl Broker {
         }
         let mut drawn = [0; 16];
         self.rng.fill_bytes(&mut drawn);
-        let item = QueueItem {
+        Ok(QueueItem {
             id: down.id.unwrap_or(Id::from_random(drawn)),
             f_port: down.f_port,
             confirmed: down.confirmed,
@@ -187,8 +221,7 @@ impl Broker {
             expires_at: down.expires_at,
             state: ItemState::Queued,
             created_at: view.now.wall,
-        };
-        Ok(Command::Enqueue { dev_eui, item })
+        })
     }
 
     /// Acknowledges a PUBLISH, either now or after a Raft commit. If the message requires a Raft
@@ -205,15 +238,27 @@ impl Broker {
     ) {
         match (command, packet_id) {
             (Some(command), Some(packet_id)) => {
-                self.propose(Waiting::Publish { stream, packet_id, qos }, command);
+                self.propose_message(stream, Waiting::Publish { stream, packet_id, qos }, command);
             }
-            (Some(command), None) => self.propose(Waiting::Nobody, command),
+            (Some(command), None) => self.propose_message(stream, Waiting::Nobody, command),
             (None, Some(packet_id)) => {
                 self.acknowledge(view, stream, packet_id, qos, ReasonCode::Success);
             }
             (None, None) => {}
         }
     }
+
+    fn propose_message(&mut self, stream: StreamId, waiting: Waiting, command: Command) {
+        if delivered_at_commit(&command).is_some() {
+            self.propose_before_subscribe(stream, waiting, command);
+        } else {
+            self.propose(waiting, command);
+        }
+    }
+}
+
+fn enqueue((dev_eui, item): (DevEui, QueueItem)) -> Command {
+    Command::Enqueue { dev_eui, item }
 }
 
 /// The result of checking a message that a client has published.
@@ -224,7 +269,7 @@ pub(super) enum Verdict {
     Plain,
     /// The message is a downlink command. The broker enqueues the downlink and also delivers the
     /// message to subscribers.
-    Downlink(Box<Command>),
+    Downlink(Box<(DevEui, QueueItem)>),
 }
 
 /// Maps the replicated state machine's reply to an MQTT reason code.

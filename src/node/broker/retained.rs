@@ -43,7 +43,11 @@ pub(super) struct Line {
 /// uncommitted retained messages.
 pub(super) type Lines = BTreeMap<String, Line>;
 
-fn to_be_retained(command: &Command) -> Option<&MqttMessage> {
+/// Returns the message of a command if subscribers get it only when the command is committed.
+pub(super) fn delivered_at_commit(command: &Command) -> Option<&MqttMessage> {
+    if let Command::PublishQos2(publish) = command {
+        return Some(&publish.message);
+    }
     let Command::PublishMessage(message) = command else { return None };
     message.retain.then_some(message)
 }
@@ -64,6 +68,7 @@ impl Broker {
             self.will_at = self.retained_at;
         }
         self.tell_stored(view, stored);
+        self.forward_copy(view, request, stored);
         self.move_up(view, request, &stored.topic);
         self.follow_retained(view, request);
     }
@@ -105,7 +110,7 @@ impl Broker {
     /// Records that the broker has proposed a retained message to the cluster. Until the cluster
     /// commits or rejects this proposal, the broker buffers later messages on the same topic.
     pub(super) fn line_up(&mut self, request: RequestId, command: &Command) {
-        if let Some(message) = to_be_retained(command) {
+        if let Some(message) = delivered_at_commit(command) {
             self.lines.entry(message.topic.clone()).or_default().ahead.push(request);
         }
     }
@@ -114,7 +119,7 @@ impl Broker {
     /// proposal to store a retained message is no longer pending, whether it was committed,
     /// rejected or abandoned.
     pub(super) fn given_up(&mut self, view: BrokerView<'_>, request: RequestId, command: &Command) {
-        if let Some(message) = to_be_retained(command) {
+        if let Some(message) = delivered_at_commit(command) {
             self.move_up(view, request, &message.topic);
         }
     }
@@ -136,7 +141,7 @@ impl Broker {
     /// message only after the cluster has committed it. Without this fallback the message would be
     /// lost, because its publisher will not retry.
     pub(super) fn tell_unkept(&mut self, view: BrokerView<'_>, command: &Command) {
-        if let Some(message) = to_be_retained(command).and_then(Message::from_stored) {
+        if let Some(message) = delivered_at_commit(command).and_then(Message::from_stored) {
             self.deliver_everywhere(view, &Arc::new(message));
         }
     }

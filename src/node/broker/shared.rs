@@ -57,11 +57,11 @@ impl Broker {
             expiry_s: 0,
             node: self.config.node,
         };
-        if !self.quorum {
+        if !self.quorum || client.order.is_ending {
             return self.end(view, stream, ReasonCode::ServerUnavailable);
         }
-        client.postponed.push(Event::Subscribe(event));
-        self.propose(Waiting::Share(stream), command);
+        client.order.postponed.push_front(Event::Subscribe(event));
+        self.propose_before_subscribe(stream, Waiting::Share(stream), command);
     }
 
     /// Called when the cluster has created a session for the client's shared subscriptions, or has
@@ -79,9 +79,6 @@ impl Broker {
             return self.close_unwanted(view, *fence);
         };
         client.fence = Some(*fence);
-        for event in core::mem::take(&mut client.postponed) {
-            self.handle_event(view, stream, event);
-        }
         self.settle(view, stream);
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clock::{Duration, Instant};
 use minicbor::{Decode, Encode};
-use mqtt::{ReasonCode, Version};
+use mqtt::ReasonCode;
 use rand_chacha::rand_core::Rng;
 use serde::{Deserialize, Serialize};
 use store::{NodeId, State};
@@ -209,7 +209,7 @@ fn describe(state: &State, client: &Client) -> Option<MqttClient> {
         client_id: identity.client_id().to_owned(),
         node: name_of(state, identity.stamp.node),
         address: client.peer.to_string(),
-        protocol: if client.connection.version() == Version::V5 { "5.0" } else { "3.1.1" }.into(),
+        protocol: client.connection.version().name().into(),
         persistent: client.expiry_s > 0,
         connected_at: client.connected_at,
         subscriptions: count(client.subscriptions.len()),

@@ -17,7 +17,10 @@ use crate::metrics::Metrics;
 mod farewell;
 mod missed;
 mod no_room;
+mod order;
+mod qos2;
 mod retained;
+mod scripted;
 mod sessions;
 mod slices;
 mod wills;
@@ -36,6 +39,8 @@ struct Bench {
     index: u64,
     millis: u64,
     peers: BTreeMap<StreamId, Peer>,
+    /// The unread bytes of each scripted client.
+    scripted: BTreeMap<StreamId, Vec<u8>>,
     /// Proposals that have not been committed yet.
     proposed: Vec<Proposal>,
     /// Rows of the event log that are on the node's disk.
@@ -45,19 +50,28 @@ struct Bench {
 impl Bench {
     /// Creates a fixture whose broker is ready to accept clients.
     fn serving() -> Self {
-        let mut bench = Self::starting();
+        Self::serving_at(store::limits::FEATURE_LEVEL)
+    }
+
+    fn serving_at(feature_level: u32) -> Self {
+        let mut bench = Self::at_level(feature_level);
         bench.broker.set_serving(true);
         bench.broker.set_quorum(true);
         bench
     }
 
     fn starting() -> Self {
+        Self::at_level(store::limits::FEATURE_LEVEL)
+    }
+
+    fn at_level(feature_level: u32) -> Self {
         let mut bench = Self {
             broker: Broker::new(BrokerConfig::new(NODE), 1, [7; 32]),
             state: State::new(),
             index: 0,
             millis: 1_000,
             peers: BTreeMap::new(),
+            scripted: BTreeMap::new(),
             proposed: Vec::new(),
             rows: Vec::new(),
         };
@@ -90,7 +104,7 @@ impl Bench {
             admin,
             tenant,
             founders: Vec::new(),
-            feature_level: Some(store::limits::FEATURE_LEVEL),
+            feature_level: Some(feature_level),
         };
         let put = Command::PutMqttAccount(Put { must_exist: Some(false), value: account });
         for (number, command) in (0..).zip([found, put]) {
@@ -155,6 +169,12 @@ impl Bench {
                 self.apply(vec![proposal]);
             }
         }
+    }
+
+    /// Commits only the oldest pending proposal.
+    fn apply_next(&mut self) {
+        let proposal = self.proposed.remove(0);
+        self.apply(vec![proposal]);
     }
 
     /// Makes all pending proposals fail with the error `why`.
@@ -260,10 +280,14 @@ impl Bench {
                 let view = BrokerView { now, state: &self.state };
                 match effect {
                     Effect::Write { stream, bytes } => {
-                        let peer = self.peers.get_mut(&stream).unwrap();
-                        peer.handle_bytes(now.instant, &bytes);
+                        if let Some(unread) = self.scripted.get_mut(&stream) {
+                            unread.extend_from_slice(&bytes);
+                        } else {
+                            self.peers.get_mut(&stream).unwrap().handle_bytes(now.instant, &bytes);
+                        }
                         self.broker.handle_drained(view, stream, bytes.len());
                     }
+                    Effect::Close { stream } if self.scripted.contains_key(&stream) => {}
                     Effect::Close { stream } => {
                         self.peers.get_mut(&stream).unwrap().handle_end();
                     }

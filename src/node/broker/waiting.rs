@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use clock::Duration;
 use mqtt::{Packet, PacketId, Qos, ReasonCode, Version};
 use rand_chacha::rand_core::Rng;
-use store::{Command, Proposal, Refusal, Reply, RequestId};
+use store::{Command, Proposal, Qos2Ack, Refusal, Reply, RequestId};
 
 use super::publish::reason_of;
 use super::retained_delivery::WantsRetained;
@@ -44,6 +44,8 @@ pub(super) enum Waiting {
     /// to the device's queue. The client's PUBACK depends on the result of the proposal that queues
     /// the downlink.
     Beside { stream: StreamId, packet_id: PacketId },
+    /// A client is waiting for the answer to its PUBREL or PUBREC.
+    Qos2 { stream: StreamId, ack: Qos2Ack },
     /// No client is waiting for the result. If the cluster fails to commit the proposal, the broker
     /// retries it.
     Nobody,
@@ -54,6 +56,12 @@ pub(super) enum Waiting {
 /// newer retained message on the same topic.
 fn is_lossy(command: &Command) -> bool {
     matches!(command, Command::PublishMessage(message) if message.qos == 0)
+}
+
+/// Returns whether the publisher, rather than the broker, repeats a message that was not committed.
+/// A QoS 2 message whose packet id only this node knows would be taken for a duplicate.
+fn is_resent(qos: Qos, command: &Command) -> bool {
+    qos == Qos::AtLeastOnce || matches!(command, Command::PublishQos2(_))
 }
 
 impl Broker {
@@ -74,6 +82,7 @@ impl Broker {
         }
         self.answer(view, waiting, reply, metrics);
         self.given_up(view, request, &command);
+        self.resume_after(view, request);
         true
     }
 
@@ -86,7 +95,7 @@ impl Broker {
             Waiting::Nobody => true,
             Waiting::Publish { stream, packet_id, .. } => {
                 self.clients.get(stream).is_some_and(|client| {
-                    let is_v311 = client.connection.version() == Version::V311;
+                    let is_v311 = client.connection.version() < Version::V5;
                     is_v311 && client.said_again.contains(packet_id)
                 })
             }
@@ -95,6 +104,7 @@ impl Broker {
             | Waiting::Share(_)
             | Waiting::Left { .. }
             | Waiting::Subscribe { .. }
+            | Waiting::Qos2 { .. }
             | Waiting::Beside { .. } => false,
         }
     }
@@ -127,6 +137,7 @@ impl Broker {
             Waiting::Subscribe { stream, ack, retained } => {
                 self.subscribed_by_log(view, stream, *ack, retained, reply);
             }
+            Waiting::Qos2 { stream, ack } => self.qos2_committed(view, stream, ack, reply),
             Waiting::Left { name, packet_id } if matches!(reply, Reply::Refused(_)) => {
                 self.forget_received(&name, packet_id);
             }
@@ -147,6 +158,7 @@ impl Broker {
         if !self.waiting.contains_key(&request) {
             self.given_up(view, request, &command);
         }
+        self.resume_after(view, request);
         true
     }
 
@@ -164,8 +176,9 @@ impl Broker {
             // message and all later unacknowledged messages in order. The broker must leave the
             // retry to the client. If the broker retried this message itself, the client's later
             // messages might be committed during the retry delay and overtake it.
-            Waiting::Publish { stream, qos: Qos::AtLeastOnce, .. }
-                if matches!(why, ProposalError::NoQuorum | ProposalError::Unknown) =>
+            Waiting::Publish { stream, qos, .. }
+                if is_resent(qos, &command)
+                    && matches!(why, ProposalError::NoQuorum | ProposalError::Unknown) =>
             {
                 self.end(view, stream, ReasonCode::ServerUnavailable);
             }
@@ -190,7 +203,9 @@ impl Broker {
             Waiting::Left { name, packet_id } if why == ProposalError::TooLarge => {
                 self.forget_received(&name, packet_id);
             }
-            Waiting::Left { .. } => self.tell_again(view, request, waiting, command),
+            Waiting::Left { .. } | Waiting::Qos2 { .. } => {
+                self.tell_again(view, request, waiting, command);
+            }
             Waiting::Subscribe { stream, .. } | Waiting::Share(stream) => {
                 self.end(view, stream, ReasonCode::ServerUnavailable);
             }
@@ -210,8 +225,8 @@ impl Broker {
 
     /// Makes the broker responsible for a disconnected client's uncommitted messages. From now on,
     /// the broker retries these messages itself instead of relying on the client to resend them.
-    /// Call this if the client's session ended together with its connection. A client whose session
-    /// has ended will not resend its messages.
+    /// Call this after a DISCONNECT: the client has sent these messages before it, and might never
+    /// come back.
     pub(super) fn leave_behind(&mut self, gone: StreamId) {
         for (waiting, _) in self.waiting.values_mut() {
             if let Waiting::Publish { stream, .. } | Waiting::Beside { stream, .. } = waiting
@@ -222,40 +237,39 @@ impl Broker {
         }
     }
 
-    /// Cancels the pending Raft proposals for QoS 1 messages from a client that has disconnected.
-    /// The client will resend these messages after it reconnects. If the proposals were not
-    /// cancelled, a message from the old connection could be committed after the resent messages,
-    /// which would break the message order. Proposals for QoS 2 messages are not cancelled. The
-    /// broker remembers the packet ID of each QoS 2 message, so it recognises a resent copy as a
-    /// duplicate and ignores it.
-    ///
-    /// * `kept`: the name of the client's session, if the session outlives the connection.
-    pub(super) fn withdraw(&mut self, view: BrokerView<'_>, gone: StreamId, kept: Option<&str>) {
-        let unanswered = |waiting: &Waiting| {
-            if let Waiting::Publish { stream, packet_id, qos: Qos::AtLeastOnce } = waiting
+    /// Cancels the pending Raft proposals for the messages that a client resends after it has lost
+    /// its connection (see [`is_resent`]). If the proposals were not cancelled, a message from the
+    /// old connection could be committed after the resent messages, which would break the message
+    /// order.
+    pub(super) fn withdraw(&mut self, view: BrokerView<'_>, gone: StreamId) {
+        let unanswered = |(waiting, command): &(Waiting, Command)| {
+            if let Waiting::Publish { stream, packet_id, qos } = waiting
                 && *stream == gone
+                && is_resent(*qos, command)
             {
                 return Some(*packet_id);
             }
             None
         };
-        let packets: BTreeSet<_> =
-            self.waiting.values().filter_map(|(waiting, _)| unanswered(waiting)).collect();
+        let packets: BTreeSet<_> = self.waiting.values().filter_map(unanswered).collect();
         let goes_with_it = |waiting: &Waiting| {
             matches!(waiting, Waiting::Beside { stream, packet_id }
                 if *stream == gone && packets.contains(packet_id))
         };
-        let withdrawn = self.waiting.extract_if(.., |_, (waiting, _)| {
-            unanswered(waiting).is_some() || goes_with_it(waiting)
-        });
+        let withdrawn =
+            self.waiting.extract_if(.., |_, one| unanswered(one).is_some() || goes_with_it(&one.0));
         for (request, (_, command)) in withdrawn.collect::<Vec<_>>() {
             self.given_up(view, request, &command);
             self.again.retain(|waits| *waits != request);
+            self.awaited.remove(&request);
             self.effects.push_back(Effect::Withdraw(request));
         }
-        let Some(name) = kept else { return };
+    }
+
+    /// Ties the pending QoS 2 messages of a closed connection to the session `name`, which goes on.
+    pub(super) fn keep_qos2(&mut self, gone: StreamId, name: &str) {
         for (waiting, _) in self.waiting.values_mut() {
-            if let Waiting::Publish { stream, packet_id, .. } = waiting
+            if let Waiting::Publish { stream, packet_id, qos: Qos::ExactlyOnce } = waiting
                 && *stream == gone
             {
                 *waiting = Waiting::Left { name: name.to_owned(), packet_id: *packet_id };
@@ -287,6 +301,7 @@ impl Broker {
                 | Waiting::Publish { .. }
                 | Waiting::Left { .. }
                 | Waiting::Subscribe { .. }
+                | Waiting::Qos2 { .. }
                 | Waiting::Beside { .. }
                 | Waiting::Nobody => {}
             }
@@ -331,6 +346,23 @@ impl Broker {
     /// example, the cluster must close a client's old connection before it records the client's new
     /// connection.
     pub(super) fn propose(&mut self, waiting: Waiting, command: Command) {
+        self.submit(waiting, command);
+    }
+
+    /// Proposes a command that must take effect before the client's next SUBSCRIBE or UNSUBSCRIBE.
+    pub(super) fn propose_before_subscribe(
+        &mut self,
+        stream: StreamId,
+        waiting: Waiting,
+        command: Command,
+    ) {
+        let request = self.submit(waiting, command);
+        if let Some(client) = self.clients.get_mut(&stream) {
+            client.order.awaits = Some(request);
+        }
+    }
+
+    fn submit(&mut self, waiting: Waiting, command: Command) -> RequestId {
         let mut name = [0; 16];
         self.rng.fill_bytes(&mut name);
         let request = RequestId(name);
@@ -341,5 +373,6 @@ impl Broker {
         } else {
             self.again.push(request);
         }
+        request
     }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use clock::{Duration, Instant};
 use mqtt::{ReasonCode, Will};
 use sabotage::Bug;
-use store::limits::BROKER_LEVEL;
+use store::limits::{BROKER_LEVEL, WILL_KEEP_ALIVE_LEVEL};
 use store::{Command, MqttMessage, MqttWill, NodeId, Stamp};
 
 use super::client::Identity;
@@ -86,6 +86,8 @@ impl Broker {
             boot: self.boot,
             delay_s: will.delay_secs.min(client.expiry_s),
             expiry_s: will.properties.message_expiry_secs,
+            keep_alive_s: Some(client.connection.keep_alive_secs())
+                .filter(|secs| *secs > 0 && view.state.feature_level() >= WILL_KEEP_ALIVE_LEVEL),
         });
         Some(Command::SetWill { will, resumes })
     }
@@ -185,11 +187,24 @@ impl Broker {
     /// or left the cluster. Call this once a second.
     ///
     /// * `dead`: the cluster members that are presumed to have crashed.
-    pub fn publish_orphaned_wills(&mut self, view: BrokerView<'_>, dead: &[NodeId]) {
+    /// * `silent`: the members that count as down, each with the time since which it is unheard.
+    ///   Their clients count as lost after one and a half keep-alives (MQTT 5.0 §3.1.2.10).
+    pub fn publish_orphaned_wills(
+        &mut self,
+        view: BrokerView<'_>,
+        dead: &[NodeId],
+        silent: &BTreeMap<NodeId, Instant>,
+    ) {
         let alive = view.state.live_members().filter(|(id, _)| !dead.contains(id));
         let boots: BTreeMap<NodeId, u64> = alive.map(|(id, one)| (id, one.boot)).collect();
-        let is_orphan =
-            |one: &&MqttWill| boots.get(&one.stamp.node).is_none_or(|boot| *boot > one.boot);
+        let has_timed_out = |one: &MqttWill| {
+            silent.get(&one.stamp.node).zip(one.keep_alive_s).is_some_and(|(since, secs)| {
+                view.now.instant.since(*since) >= Duration::from_millis(u64::from(secs) * 1_500)
+            })
+        };
+        let is_orphan = |one: &&MqttWill| {
+            boots.get(&one.stamp.node).is_none_or(|boot| *boot > one.boot) || has_timed_out(one)
+        };
         let before: BTreeMap<Stamp, Instant> = core::mem::take(&mut self.orphans);
         let (now, mut asked) = (view.now.instant, 0);
         for will in view.state.wills().filter(is_orphan) {

@@ -84,6 +84,7 @@ impl State {
                 dropped: 0,
                 created_at: self.time(),
                 turns: BTreeMap::new(),
+                qos2: crate::Qos2State::default(),
             });
         }
         if present && old.is_some_and(|old| old.shares()) {

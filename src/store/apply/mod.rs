@@ -26,6 +26,7 @@ mod members;
 mod merge;
 mod network;
 mod people;
+mod qos2;
 mod queue;
 mod renew;
 mod rows;
@@ -63,7 +64,7 @@ pub struct Applied {
     /// The retained MQTT messages that this log entry stored. They are listed in the order in which
     /// they were stored. Each message is paired with the request ID of its proposal. A message with
     /// an empty payload means that the topic's retained message was cleared. This list also
-    /// contains every will message that was published, whether or not the will is retained. Every
+    /// contains every will and every QoS 2 message of a persistent session, retained or not. Every
     /// node delivers the messages in this list to its own MQTT clients.
     pub retained: Vec<(RequestId, Arc<MqttMessage>)>,
     /// The MQTT data that this log entry dropped.
@@ -315,6 +316,8 @@ impl State {
                 self.ack_messages(client_id, *fence, taken)
             }
             C::PublishMessage(message) => self.publish_message(request, message, applied),
+            C::PublishQos2(publish) => self.publish_qos2(request, publish, applied),
+            C::AckQos2 { client_id, fence, acks } => self.ack_qos2(client_id, *fence, acks),
             C::SetWill { will, resumes } => self.set_will(request, will, *resumes, applied),
             C::EndWill { client_id, stamp, publish } => {
                 self.end_will(request, (client_id, *stamp), *publish, applied)

@@ -4,6 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::Qos2Ack::{Pubcomp, Pubrec, Pubrel};
 use crate::limits::ENTRY_BYTES_MAX;
 use crate::{
     CodecError, ImportedDevice, ImportedKeys, MqttMessage, decode_entry, decode_event_row,
@@ -62,6 +63,8 @@ fn samples() -> Vec<Command> {
         groups::set_will(1, 5, true),
         groups::publish_will(1),
         dissolve::dissolve(3),
+        qos2::publish(3, 7, Some(item(1, false, 1))),
+        qos2::acks(3, &[Pubrel(7), Pubrec(8, Some(1)), Pubcomp(9)]),
     ]
 }
 
@@ -118,6 +121,11 @@ fn the_bytes_of_the_log_stay_as_they_are() {
         "01831b00065bfeda352240028182500505050505050505050505050505050582182f83697075626c6973\
          686572820101f5",
         "01831b00065bfeda352240028182500505050505050505050505050505050582183082676e393a3633363903",
+        "01831b00065bfeda352240028182500505050505050505050505050505050582183b81838d6161417802f4\
+         f5f6f6f6f680f4697075626c697368657203078248020203040506070888500101010101010101010101\
+         01010101010af44101f6f682008000",
+        "01831b00065bfeda352240028182500505050505050505050505050505050582183c83697075626c6973\
+         686572038382008107820182080182028109",
     ];
     assert_eq!(samples().len(), golden.len());
     for (command, wanted) in samples().into_iter().zip(golden) {

@@ -69,7 +69,8 @@ fn the_other_strategies_keep_a_device_with_one_member() {
 
 pub(super) fn set_will(count: u64, delay_s: u32, resumes: bool) -> Command {
     let (message, stamp) = (message("will", b"x", 1, false), Stamp { count, node: NODE });
-    let will = MqttWill { message, account: "all".into(), stamp, boot: 1, delay_s, expiry_s: None };
+    let (account, expiry_s, keep_alive_s) = ("all".into(), None, None);
+    let will = MqttWill { message, account, stamp, boot: 1, delay_s, expiry_s, keep_alive_s };
     Command::SetWill { will: Box::new(will), resumes }
 }
 

@@ -15,6 +15,7 @@ mod late;
 mod merge;
 mod model;
 mod mqtt_limits;
+mod qos2;
 mod registry;
 mod renew;
 mod retained;

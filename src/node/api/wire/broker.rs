@@ -18,7 +18,7 @@ pub struct MqttClient {
     pub node: String,
     /// Network address of the client.
     pub address: String,
-    /// MQTT version: `3.1.1` or `5.0`.
+    /// MQTT version: `3.1`, `3.1.1` or `5.0`.
     pub protocol: String,
     /// Whether the session outlives the connection.
     pub persistent: bool,

@@ -49,7 +49,14 @@ impl Mesh {
         let message = Message::from_server(topic, vec![payload]).unwrap();
         let to = self.relays[0].wanting(now, &message.topic);
         let message = message.to_stored(false, None);
-        let forwarded = Forwarded { message, lasts_ms: None, after: 0, member: None, behind: None };
+        let forwarded = Forwarded {
+            message,
+            lasts_ms: None,
+            after: 0,
+            member: None,
+            behind: None,
+            copy_of: None,
+        };
         self.relays[0].forward(now, &to, forwarded);
     }
 

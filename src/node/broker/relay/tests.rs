@@ -48,7 +48,14 @@ impl Pair {
         let message = Message::from_server("t", payload).unwrap().to_stored(false, None);
         let (now, forwarded) = (
             self.now(),
-            Forwarded { message, lasts_ms: None, after: 0, member: None, behind: None },
+            Forwarded {
+                message,
+                lasts_ms: None,
+                after: 0,
+                member: None,
+                behind: None,
+                copy_of: None,
+            },
         );
         self.relays[0].forward(now, &[(NODES[1], None)].into(), forwarded)
     }

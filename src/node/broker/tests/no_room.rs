@@ -95,7 +95,7 @@ fn a_message_that_is_refused_after_its_client_has_gone_is_new_when_it_comes_agai
 
 #[test]
 fn a_message_that_comes_again_before_it_is_decided_is_answered_with_the_decision() {
-    let mut bench = Bench::serving();
+    let mut bench = Bench::serving_at(store::limits::QOS2_LEVEL - 1);
     bench.connect(1, lasting("publisher"));
     bench.say(1, "plant/a", "m1", Qos::ExactlyOnce, true);
     bench.fail(ProposalError::NoQuorum);

@@ -79,7 +79,7 @@ fn more_than_may_wait_is_told_in_order() {
     let mut bench = watching(Version::V5);
     bench.say(2, "plant/a", "kept", QOS1, true);
     for number in 0..=100 {
-        bench.say(2, "plant/a", &number.to_string(), QOS1, false);
+        bench.say(2, "plant/a", &number.to_string(), Qos::AtMostOnce, false);
     }
     let heard = bench.heard(1);
     assert_eq!(heard, (0..=100).map(|number| number.to_string()).collect::<Vec<_>>());

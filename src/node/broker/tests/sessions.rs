@@ -147,7 +147,7 @@ fn news_of_the_cluster_reach_persistent_sessions_and_others() {
 
 #[test]
 fn a_client_that_moves_before_a_pubrel_gets_each_message_once() {
-    let mut bench = Bench::serving();
+    let mut bench = Bench::serving_at(store::limits::QOS2_LEVEL - 1);
     bench.connect(1, lasting("listener"));
     bench.act(1, |peer, now| assert!(peer.subscribe(now, &[("a", Qos::ExactlyOnce)]).is_ok()));
     bench.connect(2, config(Version::V5, "publisher"));

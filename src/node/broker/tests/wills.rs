@@ -123,3 +123,22 @@ fn a_node_without_a_quorum_does_not_repeat_a_will_that_the_majority_has_publishe
     bench.decide();
     assert_eq!(bench.heard(1), ["lost"]);
 }
+
+#[test]
+fn a_will_behind_a_silent_node_comes_after_one_and_a_half_keep_alives() {
+    for (keep_alive_secs, due_ms) in [(10, Some(15_000)), (0, None)] {
+        let mut bench = Bench::serving();
+        let mut pump = with_will(config(Version::V5, "pump"), "state", 0);
+        pump.connect.keep_alive_secs = keep_alive_secs;
+        bench.connect(1, pump);
+        bench.crash();
+        let silent = BTreeMap::from([(NODE, bench.now().instant)]);
+        let published = (1..100).map(|secs| secs * 1_000).find(|_| {
+            bench.millis += 1_000;
+            bench.with(|broker, view| broker.publish_orphaned_wills(view, &[], &silent));
+            bench.decide();
+            bench.state.retained("state").is_some()
+        });
+        assert_eq!(published, due_ms);
+    }
+}
