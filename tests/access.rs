@@ -95,7 +95,8 @@ fn succeeds(folder: &Path, line: &str) -> bool {
 }
 
 /// Creates a test CA, and uses it to issue certificates for the server and for an MQTT client named
-/// `pump`. Also creates a self-signed certificate with the same client name.
+/// `pump`, whose subject has a second common name as in Active Directory. Also creates a
+/// self-signed certificate with the same client name.
 fn certificates() -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let leaf = " -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1";
@@ -103,7 +104,7 @@ fn certificates() -> tempfile::TempDir {
     for (file, name, more) in [
         ("ca", "ca", ""),
         ("node", "node", signed),
-        ("pump", "pump", signed),
+        ("pump", "Users/CN=pump", signed),
         ("forged", "pump", leaf),
     ] {
         let line = format!(
@@ -129,6 +130,33 @@ while not got and time.time() < end: client.loop()
 assert got == [100000], got
 ";
 
+/// A Python script that behaves like web pages in a browser that has the certificate of `pump`.
+const BROWSER: &str = r#"
+import socket, ssl, sys
+context = ssl.create_default_context(cafile='ca.pem')
+context.load_cert_chain('pump.pem', 'pump.key')
+def visit(origin, path, offered, chosen):
+    plain = socket.create_connection(('127.0.0.1', int(sys.argv[1])), 30)
+    link = context.wrap_socket(plain, server_hostname='127.0.0.1').makefile('rwb')
+    link.write((f'GET {path} HTTP/1.1\r\nHost: 127.0.0.1:{sys.argv[1]}\r\nOrigin: {origin}\r\n'
+        'Connection: keep-alive, Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n'
+        f'Sec-WebSocket-Key: {"A" * 22}==\r\nSec-WebSocket-Protocol: {offered}\r\n\r\n').encode())
+    link.flush()
+    head = list(iter(lambda: link.readline().decode().strip().lower(), ''))
+    assert f'sec-websocket-protocol: {chosen}' in head, head
+    # A CONNECT of MQTT 3.1 in a fragmented message and a second one, which also holds a PINGREQ.
+    packets = b'\x10\x0f\0\x06MQIsdp\x03\x02\0\0\0\x01b\xc0\0'
+    for first, part in [(0x02, packets[:1]), (0x80, packets[1:5]), (0x82, packets[5:])]:
+        link.write(bytes([first, 0x80 | len(part), 0, 0, 0, 0]) + part)
+    link.flush()
+    got = b''
+    while len(got) < 6 and (header := link.read(2))[:1] == b'\x82': got += link.read(header[1])
+    return got.hex()
+for path, offered, chosen in [('/mqtt', 'mqttv3.1', 'mqttv3.1'), ('/ws?a=b', 'x, mqtt', 'mqtt')]:
+    assert visit('https://panel.example.org', path, offered, chosen) == '20020000d000'
+assert visit('https://other.example.org', '/', 'mqttv3.1,mqtt', 'mqtt') == '20020004'
+"#;
+
 #[test]
 fn clients_come_over_tls_and_websocket_with_passwords_or_certificates() {
     let files = certificates();
@@ -141,6 +169,7 @@ fn clients_come_over_tls_and_websocket_with_passwords_or_certificates() {
         ("tls.key", &path("node.key")),
         ("mqtt.client_ca", &path("ca.pem")),
         ("mqtt.anonymous", "mqtt_ws"),
+        ("mqtt.origins", "https://panel.example.org"),
     ]);
     let [tls, ws, wss] = ["mqtt_tls ", "mqtt_ws ", "mqtt_wss "].map(|door| {
         tests::eventually(door, std::time::Duration::from_secs(30), || {
@@ -165,4 +194,6 @@ fn clients_come_over_tls_and_websocket_with_passwords_or_certificates() {
     std::fs::write(path("echo.py"), ECHO).unwrap();
     assert!(succeeds(files.path(), &format!("/usr/bin/python3 echo.py {ws}")));
     assert!(succeeds(files.path(), &format!("/usr/bin/python3 echo.py {wss} tls")));
+    std::fs::write(path("browser.py"), BROWSER).unwrap();
+    assert!(succeeds(files.path(), &format!("/usr/bin/python3 browser.py {wss}")));
 }

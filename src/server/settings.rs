@@ -3,7 +3,7 @@
 
 /// Every setting, as a tuple of its name, its default value, and the description shown by
 /// `tern serve --help`.
-pub const NAMES: [(&str, &str, &str); 77] = [
+pub const NAMES: [(&str, &str, &str); 78] = [
     ("data", "./tern-data", "data folder"),
     ("region", "", "region of the devices, EU868 or US915; a broker alone needs none"),
     ("channels", "", "uplink channels of a fixed channel plan (US915), like 8-15+65"),
@@ -45,6 +45,7 @@ pub const NAMES: [(&str, &str, &str); 77] = [
     ("tls.certificate", "", "PEM file with this node's certificate, followed by its chain"),
     ("tls.key", "", "PEM file with the private key of this certificate"),
     ("mqtt.client_ca", "", "PEM file with the authorities whose certificates log MQTT clients in"),
+    ("mqtt.origins", "", "web pages that may log in with a browser's client certificate"),
     ("mqtt.anonymous", "", "listeners that take clients without a user name, like mqtt, mqtt_ws"),
     ("mqtt.keep_alive_max", "", "longest keep-alive of MQTT 5 clients, like 5m"),
     ("mqtt.connections_max", "5000", "most MQTT connections at a time"),

@@ -3,7 +3,7 @@
 use node::reading::duration;
 
 use super::{ConfigError, Source, items};
-use crate::doors::{Door, MqttOptions, Tls, Wrapping};
+use crate::doors::{Door, MqttOptions, Origins, Tls, Wrapping};
 
 /// The optional MQTT listeners. Each listener is identified by the name of its address setting. The
 /// two flags say whether the listener uses TLS and WebSocket, respectively.
@@ -21,11 +21,13 @@ impl Source {
         offset: u16,
         tls: Option<&Tls>,
     ) -> Result<MqttOptions, ConfigError> {
+        let origins = self.read("mqtt.origins", Origins::parse)?;
         let mut doors = Vec::new();
         for (setting, has_tls, websocket) in DOORS {
             let Some(address) = self.listener(setting, offset)? else { continue };
             let tls = has_tls.then(|| tls.expect("a listener with TLS has its files").clone());
-            doors.push(Door { setting, address, wrapping: Wrapping { tls, websocket } });
+            let wrapping = Wrapping { tls, websocket, origins: origins.clone() };
+            doors.push(Door { setting, address, wrapping });
         }
         let open = ["listen.mqtt"].into_iter().chain(doors.iter().map(|door| door.setting));
         let open: Vec<&str> = open.map(short).collect();

@@ -10,6 +10,7 @@ mod expiry;
 mod pem;
 mod renewal;
 mod tls;
+mod websocket;
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,9 +19,6 @@ use std::time::Duration;
 use host::net::Listener;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio_tungstenite::tungstenite::handshake::server::{ErrorResponse, Request, Response};
-use tokio_tungstenite::tungstenite::http::{HeaderValue, StatusCode, header};
-use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 use self::connection::{Io, Layers};
 pub use self::connection::{TcpConnection, TcpReader, TcpWriter};
@@ -30,14 +28,13 @@ pub use self::tls::Tls;
 pub(crate) use self::tls::{
     BadFile, Failures, NOT_TLS, TlsFiles, begins_with_tls, ciphers, common_name,
 };
+pub use self::websocket::Origins;
 
 /// Combined timeout for the TLS and WebSocket handshakes of a connection.
 pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of handshakes in progress on one listener. When the limit is reached, the
 /// listener accepts no new connections until a handshake finishes.
 const HANDSHAKES_MAX: usize = 1_024;
-/// Maximum size of a WebSocket message in bytes: twice the largest MQTT packet.
-const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
 /// Selects whether an MQTT listener uses TLS, WebSocket, or both. The default is plain TCP.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +43,8 @@ pub struct Wrapping {
     pub tls: Option<Tls>,
     /// Whether the listener speaks WebSocket.
     pub websocket: bool,
+    /// The web pages that can use a client certificate over WebSocket.
+    pub origins: Origins,
 }
 
 /// An additional MQTT listener, which uses TLS, WebSocket or both instead of plain TCP.
@@ -132,37 +131,14 @@ impl Listener for TcpListenerBound {
 
 impl Wrapping {
     async fn open(self, stream: TcpStream) -> io::Result<TcpConnection> {
-        let (stream, certified): (Box<dyn Io>, _) = match &self.tls {
+        let (stream, mut certified): (Box<dyn Io>, _) = match &self.tls {
             Some(tls) => tls.accept_mqtt(stream).await?,
             None => (Box::new(stream), None),
         };
         if !self.websocket {
             return Ok(TcpConnection { layers: Layers::Tls(stream), certified });
         }
-        let config = WebSocketConfig::default()
-            .read_buffer_size(4 << 10)
-            .max_frame_size(Some(MESSAGE_BYTES_MAX))
-            .max_message_size(Some(MESSAGE_BYTES_MAX));
-        let socket = tokio_tungstenite::accept_hdr_async_with_config(stream, upgrade, Some(config));
-        let socket = Box::new(socket.await.map_err(io::Error::other)?);
+        let socket = Box::new(websocket::accept(stream, &self.origins, &mut certified).await?);
         Ok(TcpConnection { layers: Layers::WebSocket(socket), certified })
     }
-}
-
-/// Responds to a WebSocket upgrade request. Accepts the path `/` as well as `/mqtt`, because
-/// clients written for Mosquitto use `/`.
-#[expect(clippy::result_large_err, reason = "the library prescribes this type")]
-fn upgrade(request: &Request, mut response: Response) -> Result<Response, ErrorResponse> {
-    if !matches!(request.uri().path(), "/mqtt" | "/mqtt/" | "/") {
-        let mut refusal = ErrorResponse::new(Some("MQTT is at the path /mqtt\n".to_owned()));
-        *refusal.status_mut() = StatusCode::NOT_FOUND;
-        return Err(refusal);
-    }
-    let lists = request.headers().get_all(header::SEC_WEBSOCKET_PROTOCOL).into_iter();
-    let mut offered = lists.filter_map(|list| list.to_str().ok()).flat_map(|list| list.split(','));
-    if offered.any(|name| name.trim() == "mqtt") {
-        let chosen = HeaderValue::from_static("mqtt");
-        response.headers_mut().insert(header::SEC_WEBSOCKET_PROTOCOL, chosen);
-    }
-    Ok(response)
 }

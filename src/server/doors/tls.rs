@@ -16,6 +16,8 @@ use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::server::TlsStream;
 use x509_cert::der::Decode as _;
+use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
+use x509_cert::ext::pkix::name::DirectoryString;
 
 use super::connection::Io;
 use super::expiry::Expiry;
@@ -191,8 +193,11 @@ impl Failures {
     }
 }
 
-/// Returns the common name (CN) of a certificate's subject.
+/// Returns the most specific common name (CN) of a certificate's subject, which is the last one
+/// (RFC 2818 §3.1). Active Directory puts a container first: `CN=Users/CN=pump`.
 pub(crate) fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let certificate = x509_cert::Certificate::from_der(certificate).ok()?;
-    Some(certificate.tbs_certificate().subject().common_name().ok()??.value().into_owned())
+    let subject = certificate.tbs_certificate().subject();
+    let last = subject.iter().filter(|attribute| attribute.oid == COMMON_NAME).last()?;
+    Some(DirectoryString::try_from(&last.value).ok()?.value().into_owned())
 }
