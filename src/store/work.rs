@@ -27,6 +27,8 @@ impl State {
         let session = |name: &str| self.client_session(name).map_or(0, ClientSession::steps);
         1 + match command {
             Command::PublishMessage(message) => self.fan_out(message),
+            Command::PublishQos2(publish) => self.fan_out(&publish.message),
+            Command::AckQos2 { acks, .. } => acks.len(),
             Command::EndWill { client_id, publish: true, .. } => {
                 self.will(client_id).map_or(0, |will| self.fan_out(&will.message))
             }
