@@ -284,6 +284,8 @@ fn use_what_is_new(node: &Tern, level: u32) {
     };
     change("/api/gateways/0016c001ff200000", "/gateway/location", json!({"latitude": 52.5}));
     change("/api/device-profiles/load", "/deviceProfile/allowRoaming", json!(true));
+    let said = refused(node, &["cluster", "set", "--max-wills", "7"]);
+    assert!(said.contains("tern cluster upgrade finish"), "{said}");
     let with_rule = ["mqtt-user", "add", "pumps", "--rule", "allow all plant/#"];
     if level < BROKER_LEVEL {
         let said = refused(node, &with_rule);
