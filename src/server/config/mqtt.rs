@@ -21,7 +21,7 @@ impl Source {
         offset: u16,
         tls: Option<&Tls>,
     ) -> Result<MqttOptions, ConfigError> {
-        let origins = self.read("mqtt.origins", Origins::parse)?;
+        let origins = self.read("mqtt.origins", |text| Origins::parse(items(text)))?;
         let mut doors = Vec::new();
         for (setting, has_tls, websocket) in DOORS {
             let Some(address) = self.listener(setting, offset)? else { continue };

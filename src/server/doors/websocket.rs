@@ -29,14 +29,14 @@ pub struct Origins {
 }
 
 impl Origins {
-    /// Parses a list of origins with commas between them.
-    pub(crate) fn parse(list: &str) -> Result<Self, String> {
+    /// Parses a list of origins.
+    pub(crate) fn parse<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
         let origin = |text: &str| {
             serialize(text)
                 .ok_or_else(|| format!("`{text}` is not an origin like https://panel.example.org"))
         };
-        let texts = list.split(',').map(str::trim).filter(|text| !text.is_empty());
-        Ok(Self { allowed: texts.map(origin).collect::<Result<_, _>>()?, ..Self::default() })
+        let allowed = texts.into_iter().map(origin).collect::<Result<_, _>>()?;
+        Ok(Self { allowed, ..Self::default() })
     }
 
     /// Returns whether a client certificate counts in a request with these headers. Clients other
@@ -113,7 +113,8 @@ mod tests {
 
     #[test]
     fn a_certificate_counts_without_a_page_and_for_the_pages_that_are_named() {
-        let origins = Origins::parse("https://Panel.example.org:443/, http://hmi:3000").unwrap();
+        let origins =
+            Origins::parse(["https://Panel.example.org:443/", "http://hmi:3000"]).unwrap();
         for (origin, counts) in [
             (None, true),
             (Some("https://tern.example.org:8084"), true),
@@ -135,7 +136,7 @@ mod tests {
     #[test]
     fn the_setting_takes_only_origins() {
         for wrong in ["*", "panel.example.org", "https://*.example.org", "https://a.example/b"] {
-            assert!(Origins::parse(wrong).unwrap_err().contains(wrong));
+            assert!(Origins::parse([wrong]).unwrap_err().contains(wrong));
         }
     }
 }
