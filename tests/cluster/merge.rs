@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually};
 
-use super::{SOON, add_device, cluster_of, members_are, place, reproduce, singles};
+use super::{SOON, add_device, cluster_of, members_are, place, reproduce, set_aside, singles};
 
 const GATEWAY: &str = "0016c001ff10a235";
 const DEVICE: &str = "70b3d57ed0001234";
@@ -85,7 +85,8 @@ fn a_recovered_node_returns_with_its_counters_and_events() {
         (n1.call("POST", "/api/v1/cluster/join", &join).0 == 200).then_some(())
     });
     // The decision is on disk, so the node goes on with it after a crash.
-    eventually("it is on its way", SOON, || n1.log().contains("this node drains").then_some(()));
+    let has_decided = || n1.data().join("intent").exists() || set_aside(&n1, "pre-join");
+    eventually("it is on its way", SOON, || has_decided().then_some(()));
     n1.kill();
     n1.start_again();
     members_are(&n1, &[1, 2, 3]);
