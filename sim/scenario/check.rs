@@ -168,8 +168,13 @@ fn check_fault(scenario: &Scenario, names: &Names, fault: &Fault) -> Result<(), 
     if fault.kind == FaultKind::Pause && long {
         return Err(format!("a pause lasts {PAUSE_MAX:?} at most"));
     }
-    let leaves =
-        matches!(fault.kind, FaultKind::Leave | FaultKind::Remove | FaultKind::MajorityLost);
+    let leaves = matches!(
+        fault.kind,
+        FaultKind::Leave
+            | FaultKind::Remove
+            | FaultKind::MajorityLost
+            | FaultKind::MistakenRecovery
+    );
     if leaves && scenario.nodes.count < LEAVES_MIN {
         return Err(format!("it takes {LEAVES_MIN} nodes or more, there are fewer"));
     }

@@ -55,6 +55,11 @@ pub enum FaultKind {
     /// cluster. When the fault ends, the nodes that lost their disks boot and join the recovered
     /// cluster.
     MajorityLost,
+    /// All other nodes are killed, and the operator recovers the node, which then serves all
+    /// gateways. When the fault ends, the others start with their old data, and the node returns to
+    /// them with `--discard-local`. With `write = n`, its power fails during the n-th disk write
+    /// after that command.
+    MistakenRecovery,
     /// The next fsync of the node fails.
     FsyncError,
     /// The node's disk is full for the duration of the fault.
@@ -410,7 +415,7 @@ impl Fault {
 
 impl FaultKind {
     /// All kinds of faults, in the order in which scenarios/KEYS.md lists them.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 41] = [
         Self::PowerCut,
         Self::Kill,
         Self::Stop,
@@ -422,6 +427,7 @@ impl FaultKind {
         Self::Leave,
         Self::Remove,
         Self::MajorityLost,
+        Self::MistakenRecovery,
         Self::FsyncError,
         Self::DiskFull,
         Self::WriteError,
@@ -467,6 +473,7 @@ impl FaultKind {
             | Self::Leave
             | Self::Remove
             | Self::MajorityLost => (&[K::Node], &[K::Lasts]),
+            Self::MistakenRecovery => (&[K::Node], &[K::Write, K::Lasts]),
             Self::Pause => (&[K::Node], &[K::Lasts, K::Frozen]),
             Self::FsyncError | Self::MisdirectedWrite | Self::ResetStreams => (&[K::Node], &[]),
             Self::DiskFull => (&[K::Node], &[K::Lasts]),

@@ -33,6 +33,9 @@ pub struct Nodes {
     /// If true, a node restarts its services when it rejoins the cluster after a network partition.
     /// This setting corresponds to the server setting `cluster.autoheal_mode = "reboot"`.
     pub heal_by_reboot: bool,
+    /// Whether `n1` founds the cluster alone and the other nodes name it in `cluster.join`. By
+    /// default, all nodes have the same list of seeds.
+    pub join_first: bool,
     /// Whether the MQTT routing table is sharded across the nodes, as with `routing.mode = ring`.
     pub ring: bool,
     /// Whether the nodes find each other through an unreliable discovery service, which often
@@ -52,6 +55,7 @@ impl Default for Nodes {
             autoclean: Span(Duration::from_secs(300)),
             min_members: 2,
             heal_by_reboot: false,
+            join_first: false,
             ring: false,
             discovery: false,
         }

@@ -55,6 +55,9 @@ pub(super) struct Ledger {
     commands: BTreeMap<u64, Option<Bytes>>,
     bytes: usize,
     overflowed: bool,
+    /// What a recovered cluster has permitted beside this log. It counts from the entry that merges
+    /// that cluster's devices.
+    merged: Permits,
 }
 
 /// The simulator's copies of the Raft log: one for each node, and one more with the committed
@@ -63,6 +66,8 @@ pub(super) struct Ledger {
 pub(super) struct Ledgers {
     by_node: BTreeMap<String, Ledger>,
     decided: Ledger,
+    /// The decisions of a recovered cluster that runs beside the cluster under test.
+    recovered: Replay,
 }
 
 impl Ledgers {
@@ -116,7 +121,13 @@ impl Ledgers {
 
     /// Returns a Raft log that contains every entry that any node has applied.
     pub(super) fn decided(&self) -> Ledger {
-        self.decided.clone()
+        Ledger { merged: self.recovered.permits.clone(), ..self.decided.clone() }
+    }
+
+    /// Records a decision of a recovered cluster that runs beside the cluster under test.
+    pub(super) fn decide_recovered(&mut self, command: &Command, reply: &Reply, state: &State) {
+        self.recovered.state = state.clone();
+        self.recovered.note(command, reply);
     }
 }
 
@@ -195,6 +206,11 @@ impl Ledger {
             for (proposal, (_, reply)) in entry.proposals.iter().zip(&applied.replies) {
                 replay.note(&proposal.command, reply);
                 items.note_command(&proposal.command, reply, &replay.state);
+                if let Command::MergeDevices(devices) = &proposal.command {
+                    replay.permits.numbers.extend(&self.merged.numbers);
+                    replay.permits.joins.extend(&self.merged.joins);
+                    devices.iter().for_each(|device| replay.learn_addresses(device.dev_eui));
+                }
             }
             for row in applied.rows {
                 replay.permits.uplinks.extend(reading_of(&row));

@@ -185,7 +185,7 @@ impl Line {
 
     fn reaches(&self, machine: &Machine) -> bool {
         let (net, host, node) = (Net::current(), self.host, machine.id());
-        machine.node().is_some() && !net.is_cut(host, node) && !net.is_cut(node, host)
+        machine.takes_frames() && !net.is_cut(host, node) && !net.is_cut(node, host)
     }
 
     /// Starts the load balancer's timers. Each of the gateway's two sockets has a timer that

@@ -93,6 +93,8 @@ struct Boot {
     returns: bool,
     /// Tracks whether the node runs on its own after being removed from the cluster.
     lone: Lone,
+    /// True if the node's own cluster is a recovered one, which serves the gateways.
+    recovered: bool,
     /// Snapshots of the disk's durable data, one for each power cut. The simulator takes these
     /// snapshots only if the planted bug `StaleDisk` is active. That bug rolls the disk back to an
     /// old snapshot.

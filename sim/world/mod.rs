@@ -45,6 +45,7 @@ mod places;
 #[cfg(test)]
 mod radio_tests;
 mod record;
+mod recovered;
 mod report;
 mod rest;
 mod rift;

@@ -66,6 +66,7 @@ fn span_of(kind: FaultKind) -> SpanKind {
         | FaultKind::CloneDisk
         | FaultKind::MajorityLost => SpanKind::PowerCut,
         FaultKind::Kill
+        | FaultKind::MistakenRecovery
         | FaultKind::Stop
         | FaultKind::NewAddress
         | FaultKind::RestoreFolder

@@ -1,7 +1,7 @@
 //! Implements the faults `leave` and `remove`, which take a node out of the cluster. The simulated
 //! operator either tells a running node to leave, or tells the cluster to remove a dead node. After
 //! a while, the removed node rejoins the cluster as a new member. This module also implements the
-//! fault `majority_lost`, after which only one node still has its data.
+//! faults `majority_lost`, after which only one node still has its data, and `mistaken_recovery`.
 //!
 //! The simulator removes a node only if enough running members remain: more than half of the
 //! scenario's node count. The removed node can rejoin only if the remaining members have a quorum
@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use madsim::task::NodeId;
 use node::api::{ApiError, Operation, Outcome};
 use scenario::{Fault, FaultKind};
 
@@ -127,6 +128,46 @@ impl World {
     /// then tells the surviving node to recover as a new one-node cluster.
     pub(super) async fn lose_majority(&self, machine: &Machine, fault: &Fault) {
         self.others(machine).for_each(Machine::wipe);
+        self.recover(machine, fault).await;
+    }
+
+    /// Kills every node except `machine`, which the simulated operator then recovers. No gateway
+    /// reaches the others until the fault is over, because a device that has heard the recovered
+    /// node rightly ignores their lower frame counters.
+    pub(super) async fn recover_by_mistake(&self, machine: &Machine, fault: &Fault) {
+        self.others(machine).for_each(Machine::kill);
+        self.each_gateway_link(machine, |a, b| self.net.cut(a, b));
+        if self.recover(machine, fault).await {
+            machine.go_on_recovered();
+        }
+    }
+
+    /// Starts the other nodes, and lets the recovered node return to them.
+    pub(super) async fn undo_recovery(&self, machine: &Machine, fault: &Fault) {
+        self.others(machine).for_each(Machine::start);
+        let end = virtual_now() + MOVES_MAX;
+        while let Some(host) = self.others(machine).next().filter(|_| virtual_now() < end)
+            && !machine.have_join(host).await
+        {
+            sleep_virtual(SAYS_AGAIN).await;
+        }
+        if fault.write.is_some() {
+            self.cut_power(machine, fault).await;
+            machine.disk().disarm();
+        }
+        self.bring_back(machine).await;
+        self.each_gateway_link(machine, |a, b| self.net.mend(a, b));
+    }
+
+    /// Calls `change` for the link from each gateway to each node except `machine`.
+    fn each_gateway_link(&self, machine: &Machine, change: impl Fn(NodeId, NodeId)) {
+        for gateway in self.gateways.iter().filter_map(|(name, _)| self.hosts.get(name)) {
+            self.others(machine).for_each(|other| change(*gateway, other.id()));
+        }
+    }
+
+    /// Tells a node to recover as a new one-node cluster. Returns whether it has agreed.
+    async fn recover(&self, machine: &Machine, fault: &Fault) -> bool {
         // The node deliberately exits during the recovery, and the supervisor restarts it. Do not
         // report this exit as a violation.
         machine.excuse();
@@ -134,11 +175,15 @@ impl World {
         while self.is_in_force(fault) && virtual_now() < end {
             let recover = Operation::RecoverCluster { end_sessions: false };
             match operator.try_call(recover).await {
-                Ok(_) => return self.record.note("oper", "the survivor goes on alone"),
+                Ok(_) => {
+                    self.record.note("oper", "the survivor goes on alone");
+                    return true;
+                }
                 Err(error) => self.record.note("oper", &format!("not recovered: {error}")),
             }
             sleep_virtual(SAYS_AGAIN).await;
         }
+        false
     }
 
     /// Retries an API call that removes a node from the cluster, until the call succeeds or the

@@ -52,7 +52,7 @@ impl Scribe {
 
     /// Notifies the invariant checkers if the state machine accepted an uplink when it applied
     /// `command`.
-    fn tell_accepted(&self, command: &Command, reply: &Reply, state: &State) {
+    pub(super) fn tell_accepted(&self, command: &Command, reply: &Reply, state: &State) {
         let (
             Command::AcceptUplink(uplink),
             Reply::Uplink(UplinkReply::Accepted { session_epoch, .. }),
@@ -78,7 +78,7 @@ impl Scribe {
 
     /// Notifies the invariant checkers of any downlink frame counters that were reserved when
     /// `command` was applied.
-    fn tell_grants(&self, index: u64, command: &Command, reply: &Reply, state: &State) {
+    pub(super) fn tell_grants(&self, index: u64, command: &Command, reply: &Reply, state: &State) {
         let (dev_eui, epoch, given) = match (command, reply) {
             (
                 Command::AcceptUplink(uplink),
@@ -165,7 +165,7 @@ fn id_of(uplink: &AcceptUplink) -> UplinkId {
 
 /// Notifies the invariant checkers when a node buffers an uncommitted uplink on its disk, or
 /// deletes a buffered uplink.
-fn written_frame(node: &str, record: &Record, op: &Op) {
+pub(super) fn written_frame(node: &str, record: &Record, op: &Op) {
     let (text, step) = if let Op::PutCursor { key, value } = op
         && let Some((keeper, uplink)) = ::node::kept_frame(key, value)
     {

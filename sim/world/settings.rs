@@ -90,6 +90,8 @@ fn beginning(machine: &Inner, board: &Board) -> Beginning {
     }
     match &nodes[..] {
         [] | [_] => Beginning::Alone,
+        _ if machine.scenario.nodes.join_first && machine.place == 0 => Beginning::Alone,
+        [first, ..] if machine.scenario.nodes.join_first => Beginning::Join(vec![address(first)]),
         several => Beginning::Seeds(several.iter().map(address).collect()),
     }
 }

@@ -130,6 +130,7 @@ impl World {
             FaultKind::Leave => self.have_leave(machine, fault).await,
             FaultKind::Remove => self.have_removed(machine, fault).await,
             FaultKind::MajorityLost => self.lose_majority(machine, fault).await,
+            FaultKind::MistakenRecovery => self.recover_by_mistake(machine, fault).await,
             FaultKind::FsyncError => machine.fail_fsync(),
             FaultKind::DiskFull => machine.disk().set_capacity(Some(machine.disk().used())),
             FaultKind::WriteError => {
@@ -180,6 +181,8 @@ impl World {
         let machine = self.machine(fault);
         if matches!(fault.kind, FaultKind::Leave | FaultKind::Remove) {
             self.bring_back(machine).await;
+        } else if fault.kind == FaultKind::MistakenRecovery {
+            self.undo_recovery(machine, fault).await;
         }
         self.tell_fault(fault, false);
         match fault.kind {
@@ -216,6 +219,7 @@ impl World {
             | FaultKind::Malformed => self.adversary.cease(fault),
             FaultKind::Leave
             | FaultKind::Remove
+            | FaultKind::MistakenRecovery
             | FaultKind::FsyncError
             | FaultKind::WriteError
             | FaultKind::MisdirectedWrite
@@ -229,7 +233,7 @@ impl World {
     }
 
     /// Cuts a machine's power, either now or during the disk write that the fault specifies.
-    async fn cut_power(&self, machine: &Machine, fault: &Fault) {
+    pub(super) async fn cut_power(&self, machine: &Machine, fault: &Fault) {
         let Some(write) = &fault.write else { return machine.power_cut() };
         let cut = machine.disk().cut_at_write(*write.0.start());
         match MadsimRuntime::timeout(PROMISE_MAX, cut).await {

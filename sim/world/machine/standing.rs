@@ -4,9 +4,10 @@
 //! the cluster removes a node that the scenario did not ask it to remove, the simulator reports a
 //! violation.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use host::service::{self, Ended};
+use host::service::{self, Ended, StartError};
 use node::api::{Credentials, Operation};
 use openraft_rt::AsyncRuntime;
 
@@ -14,10 +15,11 @@ use super::{CLOSES_FILES, Machine, STOP_PATIENCE, settings};
 use crate::marks::Mark;
 use crate::net::{Death, Net};
 use crate::oracle::{Fact, MemberStep, RaftStep};
-use crate::outside::Store;
+use crate::outside::{Onlooker, Store};
 use crate::running::Running;
 use crate::runtime::{MadsimRuntime, held, sleep_virtual};
 use crate::sometimes;
+use crate::world::recovered::RecoveryObserver;
 
 /// A node's cluster membership status, as the simulator sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -121,22 +123,61 @@ impl Machine {
     /// unless the node is currently running as a one-node cluster.
     ///
     /// * `member`: the node to contact, which must belong to the cluster that is being joined.
-    pub(in crate::world) async fn have_join(&self, member: &Self) {
+    /// * Returns whether the node has agreed.
+    pub(in crate::world) async fn have_join(&self, member: &Self) -> bool {
         let handle = match &held(&self.0.boot).lone {
             Lone::Now(Some(handle)) => handle.clone(),
-            Lone::Now(None) | Lone::Next | Lone::Never | Lone::Joins => return,
+            Lone::Now(None) | Lone::Next | Lone::Never | Lone::Joins => return false,
         };
+        let discard_local = held(&self.0.boot).recovered;
         let target = format!("{}:{}", member.member_name(), settings::PORT_PEERS);
-        let join = Operation::JoinCluster { target, discard_local: false, attach: false };
+        let join = Operation::JoinCluster { target, discard_local, attach: false };
         let call = handle.call(Credentials::Local, join);
         let answer = MadsimRuntime::timeout(JOIN_MAX, call).await;
-        let told = match answer {
+        let told = match &answer {
             Ok(Ok(_)) => "underway".to_owned(),
             Ok(Err(error)) => error.to_string(),
             Err(_) => "no answer".to_owned(),
         };
         let text = format!("{} joins {}: {told}", self.name(), member.name());
         self.0.record.note("oper", &text);
+        matches!(answer, Ok(Ok(_)))
+    }
+
+    /// Records that the node restarts as a recovered cluster beside the cluster under test.
+    pub(in crate::world) fn go_on_recovered(&self) {
+        let mut boot = held(&self.0.boot);
+        (boot.standing, boot.lone, boot.recovered) = (Standing::Outside, Lone::Now(None), true);
+    }
+
+    /// Returns whether a node listens for gateways on this machine.
+    pub(in crate::world) fn takes_frames(&self) -> bool {
+        let boot = held(&self.0.boot);
+        boot.handle.is_some() || boot.recovered && matches!(boot.lone, Lone::Now(Some(_)))
+    }
+
+    /// Starts the node as a cluster of its own. The inner error says why it has ended at once.
+    async fn start_alone(&self) -> Result<Result<Running, Ended>, String> {
+        let inner = &self.0;
+        let mut settings = settings::of(inner);
+        let (world, onlooker) = if held(&inner.boot).recovered {
+            let observer = Arc::new(RecoveryObserver::new(&inner.name, &inner.record));
+            let onlooker: Arc<dyn Onlooker> = observer.clone();
+            (inner.outside.unseen().overseen_by(observer), Some(onlooker))
+        } else {
+            let doors = settings.gateways.iter_mut().chain(&mut settings.mqtt);
+            doors.for_each(|door| door.set_port(door.port() + OTHER_DOORS));
+            (inner.outside.unseen(), None)
+        };
+        let disk = Store::open(inner.disk.clone(), onlooker).await;
+        let disk = disk.map_err(|error| error.to_string())?;
+        if service::must_be_set_aside(&world, &disk).map_err(|error| error.to_string())? {
+            return Ok(Err(Ended::Rejoin));
+        }
+        match Running::start(world, disk, settings).await {
+            Err(StartError::Ended(ended)) => Ok(Err(ended)),
+            started => started.map(Ok).map_err(|error| error.to_string()),
+        }
     }
 
     /// Runs the node in a separate one-node cluster, until the node is told to join the main
@@ -144,24 +185,11 @@ impl Machine {
     pub(super) async fn run_alone(self) {
         let inner = &self.0;
         let (refused_before, deaths_before) = (inner.disk.tally().refused, inner.disk.deaths());
-        let begun = async {
-            let world = inner.outside.unseen();
-            let disk = Store::open(inner.disk.clone(), None).await;
-            let disk = disk.map_err(|error| error.to_string())?;
-            if service::must_be_set_aside(&world, &disk).map_err(|error| error.to_string())? {
-                return Ok(None);
-            }
-            let mut settings = settings::of(inner);
-            let doors = settings.gateways.iter_mut().chain(&mut settings.mqtt);
-            doors.for_each(|door| door.set_port(door.port() + OTHER_DOORS));
-            let started = Running::start(world, disk, settings).await;
-            started.map(Some).map_err(|error| error.to_string())
-        };
-        let begun = begun.await;
+        let begun = self.start_alone().await;
         let no_room = begun.is_err() && inner.disk.tally().refused > refused_before;
         let ended = match begun {
-            Ok(None) => Ended::Rejoin,
-            Ok(Some(handle)) => {
+            Ok(Err(ended)) => ended,
+            Ok(Ok(handle)) => {
                 inner.record.note(&inner.name, "is a cluster of its own");
                 held(&inner.boot).lone = Lone::Now(Some(handle.clone()));
                 let ended = handle.ended().await;
@@ -171,12 +199,17 @@ impl Machine {
             Err(text) => Ended::Failed(text),
         };
         let text = format!("{}, alone, has ended: {ended:?}", inner.name);
-        if ended != Ended::Rejoin && !no_room && !self.excuses(&text, deaths_before) {
+        if !matches!(ended, Ended::Rejoin | Ended::Merge)
+            && !no_room
+            && !self.excuses(&text, deaths_before)
+        {
             inner.record.violate("S22", text);
         }
         let mut boot = held(&inner.boot);
         boot.lone = if ended == Ended::Rejoin { Lone::Joins } else { Lone::Now(None) };
-        boot.removed = true;
+        // A recovered node keeps its disk until it has merged its data.
+        boot.failed = boot.recovered && ended != Ended::Rejoin;
+        boot.removed = !boot.failed;
     }
 
     async fn stop_in_order(&self, handle: &Running) {
@@ -216,6 +249,10 @@ impl Machine {
         if self.0.scenario.nodes.count > 1 {
             let mut boot = held(&self.0.boot);
             (boot.standing, boot.lone) = (Standing::Outside, Lone::Never);
+            // The first node has no `cluster.join`, so it founds a cluster of its own.
+            if self.0.scenario.nodes.join_first && self.0.place == 0 {
+                (boot.lone, boot.returns) = (Lone::Now(None), true);
+            }
         }
     }
 
@@ -293,7 +330,7 @@ impl Machine {
             let is_removed = matches!(boot.lone, Lone::Next);
             match boot.lone {
                 Lone::Next => boot.lone = Lone::Now(None),
-                Lone::Joins => boot.lone = Lone::Never,
+                Lone::Joins => (boot.lone, boot.recovered) = (Lone::Never, false),
                 Lone::Now(_) | Lone::Never => {}
             }
             (boot.returns, departs, is_removed)

@@ -1,0 +1,63 @@
+//! Observes a recovered cluster that serves the devices beside the cluster under test.
+//!
+//! Its Raft log is another one, so the checkers of the log hear nothing of it. They learn what it
+//! accepts, reserves and buffers, because its promises to devices must hold after it has returned.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use host::raft::{Content, Entry};
+use host::storage::Op;
+use store::{Reply, RequestId, State};
+
+use super::record::Record;
+use super::scribe::{Scribe, written_frame};
+use crate::outside::{Onlooker, Overseer};
+
+/// Added to the recovered cluster's log indexes, to keep them apart from those of the other log.
+const INDEXES_FROM: u64 = 1 << 32;
+
+/// Watches the state machine and the storage of the recovered node.
+#[derive(Debug)]
+pub(super) struct RecoveryObserver {
+    node: String,
+    record: Record,
+    scribe: Scribe,
+}
+
+impl RecoveryObserver {
+    pub(super) fn new(node: &str, record: &Record) -> Self {
+        Self { node: node.to_owned(), record: record.clone(), scribe: Scribe::new(node, record) }
+    }
+}
+
+impl Overseer for RecoveryObserver {
+    fn applied(&self, entry: &Entry, replies: &[(RequestId, Reply)], state: &State) {
+        let Content::Command(bytes) = &entry.content else { return };
+        let Ok(decoded) = store::decode_entry(bytes) else { return };
+        for (proposal, (_, reply)) in decoded.proposals.iter().zip(replies) {
+            let command = &proposal.command;
+            self.scribe.tell_accepted(command, reply, state);
+            self.scribe.tell_grants(INDEXES_FROM + entry.index, command, reply, state);
+            self.record.ledgers(|all| all.decide_recovered(command, reply, state));
+        }
+    }
+
+    fn restored(&self, state: &State) {
+        self.record.note_cluster(state);
+    }
+}
+
+impl Onlooker for RecoveryObserver {
+    fn logged(&self, _: u64, _: &Bytes) {}
+
+    fn snapshot(&self) {}
+
+    fn writes(&self, op: &Op) {
+        written_frame(&self.node, &self.record, op);
+    }
+
+    fn refused(&self, _: &Op) {}
+
+    fn waits(&self, _: Duration) {}
+}
