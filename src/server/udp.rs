@@ -14,6 +14,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use host::net::Datagrams;
 use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
+use rustix::net::sockopt::{self, Ipv4PathMtuDiscovery};
 use socket2::{Domain, Socket, Type};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -49,6 +50,9 @@ impl UdpSocketBound {
         let _ = socket.set_recv_buffer_size(UDP_BUFFER_BYTES);
         // Before the bind, so that the first datagram has its local address, too.
         let state = UdpSocketState::new((&socket).into())?;
+        // The crate forbids fragments, because QUIC probes the path itself. A PULL_RESP must also
+        // pass an IPv4 tunnel with a small MTU. It always fits the 1,280 bytes of IPv6.
+        sockopt::set_ip_mtu_discover(&socket, Ipv4PathMtuDiscovery::WANT)?;
         socket.bind(&address.into())?;
         let socket = UdpSocket::from_std(socket.into())?;
         Ok(Self { socket, state, local_addresses: Mutex::default(), coalesced: Mutex::default() })
@@ -153,8 +157,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reply_leaves_when_its_address_is_gone() {
+    async fn a_reply_may_be_fragmented_and_leaves_when_its_address_is_gone() {
         let (server, client) = (bound("127.0.0.1:0"), bound("127.0.0.1:0"));
+        assert_eq!(sockopt::ip_mtu_discover(&server.socket), Ok(Ipv4PathMtuDiscovery::WANT));
         let to = client.local_addr().unwrap();
         lock(&server.local_addresses).insert(to, Ipv4Addr::BROADCAST.into());
         server.try_send(to, b"ack").unwrap();
