@@ -37,7 +37,8 @@ const EXPLAIN_AFTER: Duration = Duration::from_secs(1);
 /// Like `eprintln!`, but does not panic if the terminal or the pipe is closed: the node goes on.
 macro_rules! say {
     ($($text:tt)*) => {{
-        let _ = writeln!(std::io::stderr(), $($text)*);
+        let text = format!($($text)*);
+        let _ = writeln!(std::io::stderr(), "{}", $crate::terminal::escape_lines(&text));
     }};
 }
 
