@@ -127,6 +127,10 @@ impl Ledgers {
     /// Records a decision of a recovered cluster that runs beside the cluster under test.
     pub(super) fn decide_recovered(&mut self, command: &Command, reply: &Reply, state: &State) {
         self.recovered.state = state.clone();
+        // The first decision about a device can be the answer to a repeated uplink.
+        if let Command::PlanDownlink(plan) = command {
+            self.recovered.learn_addresses(plan.dev_eui);
+        }
         self.recovered.note(command, reply);
     }
 }

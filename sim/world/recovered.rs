@@ -12,6 +12,7 @@ use store::{Reply, RequestId, State};
 
 use super::record::Record;
 use super::scribe::{Scribe, written_frame};
+use crate::oracle::{Acceptance, Fact, FrameStep};
 use crate::outside::{Onlooker, Overseer};
 
 /// Added to the recovered cluster's log indexes, to keep them apart from those of the other log.
@@ -45,6 +46,18 @@ impl Overseer for RecoveryObserver {
 
     fn restored(&self, state: &State) {
         self.record.note_cluster(state);
+        // A recovery also applies the uncommitted end of the node's log.
+        let log = self.record.ledgers(|all| all.of(&self.node));
+        for reading in log.replay(u64::MAX).unwrap_or_default().permits.uplinks.values() {
+            let session = state.device(reading.device).and_then(|one| one.session.as_ref());
+            if session.is_some_and(|session| session.uplink.last == Some(reading.f_cnt)) {
+                let (uplink, proposer) = (reading.into(), 0);
+                let (late, is_behind, has_ended) = (false, false, false);
+                let decision = Acceptance { uplink, proposer, late, is_behind, has_ended };
+                let (node, step) = (self.node.clone(), FrameStep::Accepted(decision));
+                self.record.tell(Fact::Frame { node, step });
+            }
+        }
     }
 }
 
