@@ -29,6 +29,7 @@ pub(crate) enum DropReason {
     RetainedFull,
     WillNotStored,
     MessageNotAllowed,
+    MessageRefused,
     MessageNotForwarded,
     SlowReader,
     EventNotFound,
@@ -36,6 +37,7 @@ pub(crate) enum DropReason {
 
 impl DropReason {
     /// Returns the metric's label, what was dropped, and the remedy.
+    #[expect(clippy::too_many_lines, reason = "a table with one entry for each reason")]
     const fn describe(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Self::UplinkBufferFull => (
@@ -76,7 +78,7 @@ impl DropReason {
             Self::RetainedFull => (
                 "retained_full",
                 "MQTT messages that the cluster had no room to retain",
-                "clear retained messages, or raise the bound: `tern cluster set --help`",
+                "clear retained messages, or raise their limit with `tern cluster set`",
             ),
             Self::WillNotStored => (
                 "will_not_stored",
@@ -87,6 +89,11 @@ impl DropReason {
                 "message_not_allowed",
                 "MQTT messages that their account may not publish",
                 "correct the client's topic or the account's rules; `tern watch` names both",
+            ),
+            Self::MessageRefused => (
+                "message_refused",
+                "MQTT messages and downlink commands that were invalid or found no room",
+                "`tern watch` says why; a client of MQTT 3.1.1 is not told",
             ),
             Self::MessageNotForwarded => (
                 "message_not_forwarded",
@@ -221,6 +228,8 @@ impl Node {
             self.metrics.count(name, reason);
             if let Note::NotAllowed { name, .. } = &note {
                 self.metrics.drops.add(now, DropReason::MessageNotAllowed, 1, name);
+            } else if let Note::NoRoom { name, .. } | Note::BadCommand { topic: name, .. } = &note {
+                self.metrics.drops.add(now, DropReason::MessageRefused, 1, name);
             }
             if let Some(line) = show::broker(now, &note) {
                 self.show(now, line);

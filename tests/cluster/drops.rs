@@ -130,4 +130,7 @@ fn messages_beyond_the_bound_of_a_session_are_told() {
         source.send(publish, Qos::AtLeastOnce).unwrap();
     }
     tells_of(&node, "session_queue_full", "app/away");
+    let topic = format!("application/{}/device/0101010101010101/command/down", store::Id([1; 16]));
+    source.publish(&topic, "no JSON", Qos::AtLeastOnce).unwrap();
+    tells_of(&node, "message_refused", "0101010101010101");
 }

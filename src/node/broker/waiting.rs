@@ -80,6 +80,11 @@ impl Broker {
         {
             self.tell_unkept(view, &command);
         }
+        if let (Waiting::Nobody, Command::Enqueue { dev_eui, .. }, Reply::Refused(why)) =
+            (&waiting, &command, reply)
+        {
+            self.notes.push(Note::NoRoom { name: dev_eui.to_string(), why: why.to_string() });
+        }
         self.answer(view, waiting, reply, metrics);
         self.given_up(view, request, &command);
         self.resume_after(view, request);

@@ -118,7 +118,9 @@ impl State {
                 self.activate(dev_eui, session, applied)?;
             }
             if !one.queue.is_empty() {
+                let replaced = self.queue_of(dev_eui);
                 self.flush_queue(dev_eui, applied)?;
+                self.log_dropped_items(dev_eui, &replaced, applied);
             }
             for item in &one.queue {
                 self.enqueue(dev_eui, item, applied)?;
