@@ -102,6 +102,12 @@ pub(in crate::cli) fn run(args: &ExportArgs, client: &Client, out: &Out) -> Resu
         (false, true) => "with sessions, without root keys (--keys)",
         (false, false) => "without keys (--keys) and sessions (--sessions)",
     };
+    if args.keys {
+        eprintln!(
+            "note: the file has no DevNonces and JoinNonces. To move devices to another Tern, use \
+             `tern backup`: a device of LoRaWAN 1.0.4 may refuse a JoinNonce that begins anew"
+        );
+    }
     let done = format!("{} devices written to {}, {with}", devices.len(), path.display());
     out.done(&done, &json!({"exported": devices.len()}))
 }

@@ -242,7 +242,16 @@ pub(super) fn field_of(path: &[&str]) -> Option<Field> {
     match (folded, names) {
         (["tag" | "tags" | "attributes", _], [_, name]) => Some(Field::Tag((*name).to_owned())),
         (["variable" | "variables", _], [_, name]) => Some(Field::Variable((*name).to_owned())),
-        (["macstate", "currentparameters", name], _) => match *name {
+        (
+            ["macstate", "currentparameters", name]
+            | ["macsettings", name @ ("rx1datarateoffset" | "rx2datarateindex" | "rx2frequency")]
+            | [
+                "macsettings",
+                name @ ("rx1datarateoffset" | "rx2datarateindex" | "rx2frequency"),
+                "value",
+            ],
+            _,
+        ) => match *name {
             "rx1delay" => Some(Field::Rx1Delay),
             "rx1datarateoffset" => Some(Field::Rx1DrOffset),
             "rx2datarateindex" => Some(Field::Rx2Dr),
@@ -330,6 +339,8 @@ mod tests {
             (&["lorawan_device", "f_cnt_up"], Field::LastFCntUp),
             (&["deviceActivation", "fCntUp"], Field::FCntUp),
             (&["mac_settings", "rx1_delay", "value"], Field::Rx1Delay),
+            (&["mac_settings", "rx1_data_rate_offset"], Field::Rx1DrOffset),
+            (&["mac_settings", "rx2_data_rate_index", "value"], Field::Rx2Dr),
             (&["tag.Floor"], Field::Tag("Floor".into())),
             (&["TAG:locationCode"], Field::Tag("locationCode".into())),
             (&["attributes", "room no"], Field::Tag("room no".into())),
