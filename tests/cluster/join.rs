@@ -128,6 +128,22 @@ fn join_each_other_simultaneously() {
     assert_eq!([&n1, &n2].into_iter().filter(|node| set_aside(node, "pre-join")).count(), 1);
 }
 
+#[test]
+fn of_two_nodes_that_give_up_their_data_for_each_other_only_one_does() {
+    reproduce("join::of_two_nodes_that_give_up_their_data_for_each_other_only_one_does");
+    let [n1, n2] = singles();
+    for node in [&n1, &n2] {
+        add_device(node, DEVICE);
+    }
+    std::thread::scope(|scope| {
+        for (node, other) in [(&n1, place(2, &n2)), (&n2, place(1, &n1))] {
+            scope.spawn(move || node.run(&["cluster", "join", &other, "--discard-local"]));
+        }
+    });
+    members_are(&n1, &[1, 2]);
+    assert_eq!([&n1, &n2].into_iter().filter(|node| set_aside(node, "pre-join")).count(), 1);
+}
+
 /// Four nodes join a fifth node at the same time. Using more nodes would make the test too slow on
 /// the two-core test machines.
 #[test]

@@ -273,17 +273,34 @@ impl<W: World> Registrar<W> {
         (us, them): (&Side, &NodeName),
         place: String,
     ) -> Result<Tried<W>, ApiError> {
-        match other.link.ask(&Ask::MayJoin, ASK_MAX).await {
-            Ok(Answer::Yes) => {}
-            Ok(Answer::No(Denial::Because(why))) => return not_admitted(them, &why),
-            Ok(Answer::No(Denial::NoQuorum)) => return Err(failed("it has no quorum")),
-            Err(_) => return Ok(Tried::Later(JoinRefusal::Busy(them.clone()))),
-            Ok(_) => return Err(failed("the other node does not answer as it should")),
-        }
         // A peer that accepts an invitation from this node will soon send a request to join this
         // node's cluster. This node must not switch clusters while it is inviting a peer to join.
-        if office.inviting.load(Ordering::SeqCst) || !self.peers().begin_joining() {
-            return Ok(Tried::Later(JoinRefusal::Busy(us.name.clone())));
+        let begin = || !office.inviting.load(Ordering::SeqCst) && self.peers().begin_joining();
+        let busy = || Ok(Tried::Later(JoinRefusal::Busy(us.name.clone())));
+        // Two nodes can each be told to give up their data for the other. Each says that it is
+        // joining before it asks, so that at most one of them is admitted.
+        if us.discard_local && !begin() {
+            return busy();
+        }
+        let refusal = match other.link.ask(&Ask::MayJoin, ASK_MAX).await {
+            Ok(Answer::Yes) => None,
+            Ok(Answer::No(Denial::Because(why))) => Some(not_admitted(them, &why)),
+            Ok(Answer::No(Denial::NoQuorum)) => Some(Err(failed("it has no quorum"))),
+            Err(_) => Some(Ok(Tried::Later(JoinRefusal::Busy(them.clone())))),
+            Ok(_) => Some(Err(failed("the other node does not answer as it should"))),
+        };
+        if let Some(refusal) = refusal {
+            if us.discard_local {
+                self.peers().introduce(|hello| hello.joining = false);
+                // If both were refused, the node with the higher cluster id tries again first.
+                if other.hello.cluster.is_some_and(|theirs| us.cluster_id < theirs.0) {
+                    W::Runtime::sleep(SETTLE_LOOK).await;
+                }
+            }
+            return refusal;
+        }
+        if !us.discard_local && !begin() {
+            return busy();
         }
         let (cluster, discard_local) = (other.hello.cluster, us.discard_local);
         let restart = Some(Local::Join { target: place, cluster, discard_local });
