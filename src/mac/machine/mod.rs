@@ -29,6 +29,7 @@ mod join;
 mod late_copies;
 mod memory;
 mod mic_budget;
+mod overtaken;
 mod paths;
 mod requeue;
 mod rest;

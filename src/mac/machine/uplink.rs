@@ -110,7 +110,11 @@ impl Mac {
         let frame = Frame::parse(&rx.phy_payload)?;
         let (key, region, frequency_hz, body) = match &frame {
             Frame::Data(data) if data.direction == Direction::Up => {
-                let spoken = self.verify_data(now.instant, devices, data, rx)?;
+                let verified = self.verify_data(now.instant, devices, data, rx);
+                if self.take_overtaken(now, devices, (data, rx), &verified) {
+                    return Ok(());
+                }
+                let spoken = verified?;
                 let Spoken { dev_eui, epoch, f_cnt, digest, region, frequency_hz, .. } = spoken;
                 let starts_anew = self.starts_anew(now, devices, &spoken, data.confirmed);
                 let mut body = self.data_body(now, data, rx, spoken);

@@ -180,3 +180,20 @@ fn forged_frames_for_a_crowded_address_are_checked_only_within_a_budget() {
     assert_eq!(hear_second(&mut world, 1_000, &plain_up(10)), Ok(()), "another gateway");
     world.hear_868(2_000, &plain_up(11));
 }
+
+#[test]
+fn a_frame_that_a_newer_one_has_overtaken_is_accepted_once_and_is_no_restart() {
+    for skip_f_cnt_check in [false, true] {
+        let mut world = world();
+        world.device().skip_f_cnt_check = skip_f_cnt_check;
+        world.hear_868(1_000, &plain_up(10));
+        world.hear_868(5_000, &plain_up(12));
+        let channel = (868_100_000, lora(12, 125));
+        world.hear(7_000, SECOND, 0, channel, &plain_up(11)).unwrap();
+        assert!(world.hear(9_000, GATEWAY, 0, channel, &plain_up(11)).is_err());
+        let accepted: Vec<_> =
+            world.seen.accepted.iter().map(|one| (one.f_cnt, one.late)).collect();
+        assert_eq!(accepted, [(10, false), (12, false), (11, true)]);
+        assert_eq!(world.session().uplink.last, Some(12));
+    }
+}
