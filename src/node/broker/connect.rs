@@ -22,6 +22,9 @@ use super::{
 use crate::effect::{Effect, Secret};
 use crate::input::{StreamId, Token};
 
+/// Maximum number of sessions whose refused message the broker remembers.
+const REFUSED_MAX: usize = 10_000;
+
 /// The session expiry interval that means "never expires".
 const NO_END: u32 = u32::MAX;
 
@@ -439,6 +442,10 @@ impl Broker {
         let is_v311 = client.connection.version() < Version::V5;
         if is_v311 && reason == ReasonCode::QuotaExceeded && !said_again {
             client.session.refuse_publish(packet_id);
+            if self.refused.len() >= REFUSED_MAX {
+                self.refused.pop_first();
+            }
+            self.refused.insert(client.name().to_owned(), packet_id);
             return self.end(view, stream, reason);
         }
         let packet = match qos {

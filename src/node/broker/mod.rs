@@ -266,6 +266,9 @@ pub struct Broker {
     left: bool,
     quorum: bool,
     notes: Vec<Note>,
+    /// The message for which each session was last disconnected, because it found no room.
+    /// Mosquitto's bridge sends such a message again without the DUP flag.
+    refused: BTreeMap<String, mqtt::PacketId>,
     /// Number of QoS 0 messages dropped because a client was not reading from its connection.
     unread: u64,
     /// Number of QoS 1 and 2 messages dropped because a client's queue was full.
@@ -344,6 +347,7 @@ impl Broker {
             left: false,
             quorum: false,
             notes: Vec::new(),
+            refused: BTreeMap::new(),
             unread: 0,
             overflowed: 0,
             effects: VecDeque::new(),

@@ -34,7 +34,12 @@ impl Broker {
         let fence = client.fence.filter(|_| client.persistent);
         self.figures.received += 1;
         let (qos, packet_id) = (publish.delivery.qos(), publish.delivery.packet_id());
-        if let (true, Some(packet_id)) = (publish.delivery.dup(), packet_id) {
+        let was_refused =
+            packet_id.is_some() && self.refused.get(&identity.name) == packet_id.as_ref();
+        if was_refused {
+            self.refused.remove(&identity.name);
+        }
+        if let (true, Some(packet_id)) = (publish.delivery.dup() || was_refused, packet_id) {
             client.said_again.insert(packet_id);
         }
         let replicated = packet_id.filter(|id| {

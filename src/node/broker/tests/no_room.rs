@@ -83,6 +83,19 @@ fn a_message_that_never_finds_room_does_not_keep_its_client_away_for_ever() {
 }
 
 #[test]
+fn a_message_that_comes_again_without_the_dup_flag_costs_only_one_connection() {
+    let mut bench = full();
+    bench.say(1, "plant/a", "m1", Qos::AtLeastOnce, true);
+    bench.decide();
+    assert!(!bench.peer(1).is_connected());
+    bench.connect(2, config(Version::V311, "publisher").persistent(1));
+    bench.say(2, "plant/a", "m1", Qos::AtLeastOnce, true);
+    bench.decide();
+    assert!(bench.peer(2).is_connected());
+    assert_eq!(bench.peer(2).unacknowledged(), 0);
+}
+
+#[test]
 fn a_message_that_is_refused_after_its_client_has_gone_is_new_when_it_comes_again() {
     let mut bench = full();
     bench.say(1, "plant/a", "m1", Qos::ExactlyOnce, true);
