@@ -234,7 +234,11 @@ impl<W: World> Merge<'_, W> {
         let mut all = self.state.devices_to_merge().peekable();
         let mut sent = 0;
         while all.peek().is_some() {
-            self.report(&format!("{} thousand devices", sent / 1_000));
+            self.report(&format!(
+                "{} of {} devices",
+                sent / 1_000 * 1_000,
+                self.state.device_count()
+            ));
             let (mut devices, mut bytes) = (Vec::new(), 0);
             while devices.len() < MERGE_ITEMS_MAX
                 && bytes < BATCH_BYTES
