@@ -514,7 +514,7 @@ impl Machine {
         if lost.len() * 2 <= inner.scenario.nodes.count as usize {
             return inner.record.note(&inner.name, how);
         }
-        for node in lost {
+        for (node, wiped) in lost {
             inner.record.fact(&node, how, Fact::DiskLost { node: node.clone(), wiped });
         }
     }

@@ -55,8 +55,8 @@ struct Inner {
     witness: Witness,
     joined: BTreeSet<DevEui>,
     ledgers: Ledgers,
-    /// The nodes whose disks have lost data during the run.
-    disks_lost: BTreeSet<String>,
+    /// The nodes whose disks have lost data during the run, each with whether it lost all of it.
+    disks_lost: BTreeMap<String, bool>,
     secrets: Secrets,
     delivered: BTreeMap<String, BTreeSet<String>>,
     asked: BTreeMap<(DevEui, JoinEui), BTreeSet<DevNonce>>,
@@ -183,7 +183,7 @@ impl Record {
             witness: Witness::default(),
             joined: BTreeSet::new(),
             ledgers: Ledgers::default(),
-            disks_lost: BTreeSet::new(),
+            disks_lost: BTreeMap::new(),
             secrets: Secrets::default(),
             delivered: BTreeMap::new(),
             asked: BTreeMap::new(),
@@ -468,12 +468,12 @@ impl Record {
 
     /// Records that a node's disk has lost some data, or all data if `wiped` is true. Returns all
     /// nodes whose disks have lost data so far.
-    pub(super) fn lose_disk(&self, node: &str, wiped: bool) -> BTreeSet<String> {
+    pub(super) fn lose_disk(&self, node: &str, wiped: bool) -> BTreeMap<String, bool> {
         let mut inner = held(&self.0);
         if wiped {
             inner.ledgers.lose(node);
         }
-        inner.disks_lost.insert(node.to_owned());
+        inner.disks_lost.insert(node.to_owned(), wiped);
         inner.disks_lost.clone()
     }
 
