@@ -85,6 +85,19 @@ impl RecentFrames {
         self.by_age.push_back((at, key));
     }
 
+    /// Returns whether the session's newest frame is remembered, and came without this gateway.
+    pub(super) fn lacks_gateway(
+        &self,
+        dev_eui: DevEui,
+        session: &DeviceSession,
+        gateway: GatewayEui,
+    ) -> bool {
+        let newest = session.uplink.last.zip(session.uplink.digest);
+        let known =
+            newest.and_then(|(f_cnt, digest)| self.frames.get(&Key::Data(dev_eui, f_cnt, digest)));
+        known.is_some_and(|(_, reports)| reports.iter().all(|(one, _)| *one != gateway))
+    }
+
     /// Returns the refusal for a report, if it is a copy and less than `within` late.
     fn late_copy(
         &self,

@@ -38,7 +38,9 @@ impl Mac {
         let Spoken { dev_eui, epoch, f_cnt, digest, .. } = spoken;
         let was_skipped = devices.session(dev_eui, epoch).is_some_and(|view| {
             let newest = view.session.uplink;
-            newest.last.is_some_and(|last| last.saturating_sub(f_cnt) <= FRAMES_BEHIND_MAX)
+            // A gateway that has brought the newest frame is not behind: the device has restarted.
+            (!spoken.resets || self.recent.lacks_gateway(dev_eui, view.session, rx.gateway))
+                && newest.last.is_some_and(|last| last.saturating_sub(f_cnt) <= FRAMES_BEHIND_MAX)
                 && newest.at.is_some_and(|at| now.wall.since(at) <= TIME_BEHIND_MAX)
                 && view.session.gaps.iter().flatten().any(|gap| (gap.from..gap.to).contains(&f_cnt))
         });
