@@ -1,5 +1,5 @@
 # The image of a Tern node; see docs/kubernetes.md. In the root of the repository:
-#   docker build -f deploy/Dockerfile -t tern:0.2.0 .
+#   docker build -f deploy/Dockerfile -t tern:0.3.0 .
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .

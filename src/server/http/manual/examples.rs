@@ -211,7 +211,7 @@ pub(super) const ANSWERS: &[(&str, &str)] = &[
     ("totalCount", "1"),
     ("updatedAt", r#""2026-11-20T12:00:00Z""#),
     ("uptime", "86400"),
-    ("version", r#""0.2.0""#),
+    ("version", r#""0.3.0""#),
     ("votes", "true"),
     ("kind", r#""uplink""#),
     ("discovery.kind", r#""dns""#),
