@@ -37,7 +37,10 @@ fn many_at_once_are_what_they_are_one_by_one() {
     for command in devices.iter().flat_map(|one| one.clone().commands(!one.queue.is_empty())) {
         one_by_one.done(command);
     }
-    at_once.done(Command::ImportDevices(devices));
+    let applied = at_once.done(Command::ImportDevices(devices));
+    // The one difference: an import reports the item that it replaces, and `FlushQueue` does not.
+    assert_eq!(frames::kinds(&applied), ["log"]);
+    one_by_one.state.events = at_once.state.events.clone();
     // Exclude ended sessions from the comparison. The record of an ended session contains a Raft
     // log index. A bulk import uses fewer log entries than separate commands do, so the two methods
     // end the same session at different log indexes.
