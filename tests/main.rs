@@ -28,6 +28,7 @@ mod mqtt_limits;
 mod operator;
 mod page;
 mod person;
+mod receive_windows;
 mod recovery;
 mod released;
 mod signals;
