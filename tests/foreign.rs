@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use demo::fleet::FieldEvent;
 use lorawan::{CodeRate, Modulation, Region};
 use lorawan_device::nb_device::radio::{Event as RadioEvent, PhyRxTx, Response as RadioResponse};
 use lorawan_device::nb_device::radio::{RfConfig, RxQuality};
@@ -16,7 +17,6 @@ use lorawan_device::nb_device::{Device, Event, Response};
 use lorawan_device::region::{Configuration, DR, Subband};
 use lorawan_device::{AppEui, AppKey, DevEui, JoinMode, RngCore, Timings, default_crypto};
 use radio::{OnAir, airtime};
-use server::field::FieldEvent;
 
 use crate::site::Site;
 

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use demo::fleet::FieldEvent;
 use lorawan::{DevEui, EU868};
 use radio::{AppUplink, DeviceEffect};
 use serde_json::json;
-use server::field::FieldEvent;
 use tests::audit::Numbers;
 use tests::site::{Site, otaa};
 use tests::{Tern, eventually};

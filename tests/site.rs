@@ -7,11 +7,11 @@ use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
+use demo::fleet::{Field, FieldConfig, FieldDevice, FieldEvent};
 use lorawan::{DevEui, EU868, GatewayEui, JoinEui, Key, Region};
 use radio::{
     AppDownlink, Concentrator, DeviceConfig, DeviceEffect, ForwarderConfig, GlobalConf, Signal,
 };
-use server::field::{Field, FieldConfig, FieldDevice, FieldEvent};
 
 /// Longest time from an uplink to the end of both receive windows, with a margin for a busy
 /// machine.

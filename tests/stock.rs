@@ -1,9 +1,9 @@
 //! Checks that devices can join through a gateway that uses Semtech's stock configuration. The
 //! tests cover EU868 and a sub-band of US915, with the concentrators SX1301 and SX1302.
 
+use demo::fleet::FieldEvent;
 use lorawan::{EU868, Region, US915};
 use radio::{AppUplink, Concentrator, DeviceEffect};
-use server::field::FieldEvent;
 use tests::Tern;
 use tests::site::{Site, gateway, otaa};
 

@@ -2,5 +2,5 @@
 //! the tests, so that its dependencies are compiled only once.
 
 fn main() -> std::process::ExitCode {
-    server::main()
+    cli::main()
 }

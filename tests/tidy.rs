@@ -432,6 +432,18 @@ fn the_floors_below_the_server_reach_no_runtime() {
 }
 
 #[test]
+fn only_the_runtime_imports_the_host() {
+    check("src/*/Cargo.toml", |file, text| {
+        let normal = text.split("[dev-dependencies]").next().unwrap_or_default();
+        match (normal.contains("\nhost."), file == "src/runtime/Cargo.toml") {
+            (true, false) => Err("imports `host`, whose generic code it would compile".into()),
+            (false, true) => Err("the check itself must be able to see an import".into()),
+            _ => Ok(()),
+        }
+    });
+}
+
+#[test]
 fn the_floors_below_the_host_reach_no_dice() {
     for floor in DICE_FREE {
         assert!(!reaches(floor, "getrandom"), "{floor} reaches getrandom");

@@ -1,8 +1,8 @@
 //! Fuzzes the parsers of configuration files and of Erlang's flags. They must never panic, and an
 //! error must name a line. A line without quotes must mean what it means with quotes.
 
-use server::config::Source;
-use server::config::file::{SyntaxError, parse};
+use runtime::config::Source;
+use runtime::config::file::{SyntaxError, parse};
 
 /// Runs the fuzz target on one input.
 pub fn run(bytes: &[u8]) {

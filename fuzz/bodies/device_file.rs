@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use server::device_file::{FileError, ReadOptions, Reading};
+use cli::device_file::{FileError, ReadOptions, Reading};
 
 /// The maximum length of an error message in bytes. A message should be short enough to read in a
 /// terminal.

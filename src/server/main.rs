@@ -1,5 +1,5 @@
-//! The entry point of the `tern` binary. All the work is done in `server::main`.
+//! The entry point of the `tern` binary. All the work is done in `cli::main`.
 
 fn main() -> std::process::ExitCode {
-    server::main()
+    cli::main()
 }

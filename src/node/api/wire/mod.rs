@@ -58,6 +58,9 @@ pub use upgrade::{CookieRotation, MemberLevel, RotationPhase, UpgradeInfo};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The HTTP header that marks a response as possibly stale.
+pub const STALE_HEADER: &str = "x-stale";
+
 /// Tags: names and values that users attach to objects.
 pub type Tags = std::collections::BTreeMap<String, String>;
 

@@ -1,0 +1,498 @@
+//! Implements the `tern cluster` commands, which show the cluster's members, and add or remove
+//! nodes.
+//!
+//! The command output uses the same wording as EMQX's `emqx_ctl cluster`. Scripts written for EMQX
+//! thus also work with Tern.
+
+use std::time::{Duration, Instant};
+
+use clap::Subcommand;
+use client::{CliError, Client};
+use cluster::join::{JOINED, LEFT, REMOVED};
+use serde_json::{Value, json};
+
+use super::cookie::CookieCommand;
+use super::mqtt_limits::MqttLimits;
+use super::netsplit;
+use super::print::{Out, clean, table};
+use super::upgrade::{self, UpgradeCommand};
+
+/// How long a command waits for a node to restart.
+const RESTART_MAX: Duration = Duration::from_secs(30);
+/// The command stops waiting for a node to join the cluster if the join makes no progress for this
+/// long.
+const JOIN_MAX: Duration = Duration::from_secs(120);
+/// The interval at which a command polls the cluster status.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The prefix of the error message that a node returns while it is booting.
+const STARTING: &str = "the node is starting";
+/// The prefix of the error message that a node returns when the outcome of an operation is unknown.
+const UNKNOWN: &str = "the outcome is not known";
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ClusterCommand {
+    /// Form one cluster with another node. Whichever node holds nothing joins the other node's
+    /// cluster. The joining node's previous data is archived.
+    #[command(after_help = super::examples::CLUSTER_JOIN)]
+    Join {
+        /// The other node, given as name@host, name@host:port or host:port.
+        node: String,
+        /// Join the other node's cluster even if this node holds data. Frame counters, sessions and
+        /// events of devices that both know come along. The rest is moved to an archive folder.
+        #[arg(long)]
+        discard_local: bool,
+    },
+    /// Take this node out of its cluster; the node keeps running, but has no data and handles no
+    /// traffic.
+    Leave,
+    /// Turn a node that has left its cluster, or was removed from it, into a new single-node
+    /// cluster.
+    Standalone,
+    /// Remove another member from the cluster, whether or not that member is running.
+    #[command(visible_alias = "force-leave")]
+    Remove {
+        /// Name or raft id of the member.
+        node: String,
+    },
+    /// Create a new single-node cluster from this node's data. Use this command if a majority of
+    /// the nodes is permanently lost.
+    #[command(after_help = super::examples::CLUSTER_RECOVER)]
+    Recover {
+        /// Confirm that you accept losing, for good, any data that was stored only on the lost
+        /// nodes.
+        #[arg(long)]
+        accept_data_loss: bool,
+        /// End all device sessions, so that every device must activate again. Use this option if
+        /// this node's data is far out of date.
+        #[arg(long)]
+        end_sessions: bool,
+    },
+    /// Show the members of the cluster and their state.
+    Status,
+    /// List the members of the cluster, one per line.
+    List {
+        /// Also show each member's address, boot count and number of missing log entries.
+        #[arg(long)]
+        detailed: bool,
+    },
+    /// Show which nodes can reach each other, and which nodes have a quorum.
+    Netsplit,
+    /// Show or change cluster-wide settings without a restart.
+    #[command(after_help = super::examples::CLUSTER_SET)]
+    Set {
+        /// How long the cluster waits for an unreachable member, for example 5m. After this
+        /// timeout, the member is marked as `cleaned`. Use 0 to wait forever.
+        #[arg(long)]
+        autoclean: Option<String>,
+        /// An unreachable member is marked as `cleaned` only if at least this many members remain.
+        /// If too few members would remain, the cluster keeps waiting for the unreachable member to
+        /// return.
+        #[arg(long)]
+        min_members: Option<u32>,
+        /// How the broker picks the subscriber that receives a message in a shared MQTT
+        /// subscription: round_robin, hash_topic, hash_clientid or sticky.
+        #[arg(long)]
+        shared_strategy: Option<String>,
+        #[command(flatten)]
+        limits: Box<MqttLimits>,
+    },
+    /// Show the progress of an upgrade to a new version, or finish the upgrade.
+    #[command(after_help = upgrade::HELP)]
+    Upgrade {
+        #[command(subcommand)]
+        command: Option<UpgradeCommand>,
+    },
+    /// Locate or change the cluster's shared secret (cookie), or show how to copy the secret to
+    /// another machine.
+    Cookie {
+        #[command(subcommand)]
+        command: Option<CookieCommand>,
+    },
+}
+
+/// Runs the `tern cluster` commands that need a server.
+pub(super) fn cluster(command: ClusterCommand, client: &Client, out: &Out) -> Result<(), CliError> {
+    match command {
+        ClusterCommand::Join { node, discard_local } => join(&node, discard_local, client, out),
+        ClusterCommand::Leave => leave(client, out),
+        ClusterCommand::Standalone => {
+            let answer = client.post("/api/v1/cluster/standalone", &json!({}))?;
+            out.done(answer["message"].as_str().unwrap_or_default(), &answer)
+        }
+        ClusterCommand::Remove { node } => remove(&node, client, out),
+        ClusterCommand::Recover { accept_data_loss, end_sessions } => {
+            recover(accept_data_loss, end_sessions, client, out)
+        }
+        ClusterCommand::Status => {
+            let info = client.get("/api/v1/cluster")?;
+            if out.json {
+                return out.line(&with_lists(&info).to_string());
+            }
+            out.line(&status_line(&info))?;
+            for line in members(&info, true) {
+                out.line(&line)?;
+            }
+            let quorum = if info["quorum"] == json!(true) { "yes" } else { "NO" };
+            out.line(&format!("quorum: {quorum}"))?;
+            if let Some(line) = full_disks(&info) {
+                out.line(&line)?;
+            }
+            advise(&info);
+            Ok(())
+        }
+        ClusterCommand::List { detailed } => {
+            let info = client.get("/api/v1/cluster")?;
+            if out.json {
+                return out.line(&info["members"].to_string());
+            }
+            members(&info, detailed).iter().try_for_each(|line| out.line(line))
+        }
+        ClusterCommand::Netsplit => netsplit::show(client, out),
+        ClusterCommand::Set { autoclean, min_members, shared_strategy, limits } => {
+            let mut change = json!(limits);
+            change["autoclean"] = json!(autoclean);
+            change["minMembers"] = json!(min_members);
+            change["sharedStrategy"] = json!(shared_strategy);
+            netsplit::set(&change, client, out)
+        }
+        ClusterCommand::Upgrade { command } => upgrade::upgrade(command.as_ref(), client, out),
+        ClusterCommand::Cookie { .. } => Ok(()),
+    }
+}
+
+fn join(node: &str, discard_local: bool, client: &Client, out: &Out) -> Result<(), CliError> {
+    let body = json!({"node": node, "discardLocal": discard_local});
+    let before = patiently(|| client.get("/api/v1/cluster"))?;
+    let answer = patiently(|| client.post("/api/v1/cluster/join", &body))?;
+    if answer["state"] == json!("underway") && answer["node"] == before["name"] {
+        // Until its restart, this node is a voting member of the cluster that it gives up.
+        let joiner = answer["node"].as_str().unwrap_or_default();
+        return finish(JOINED, &wait_for(client, joiner, &before["clusterId"])?, out);
+    }
+    await_join(&answer, client, out)
+}
+
+/// Waits until the node has finished joining the cluster, and prints the result.
+pub(super) fn await_join(answer: &Value, client: &Client, out: &Out) -> Result<(), CliError> {
+    if answer["state"] != json!("underway") {
+        return out.done(answer["message"].as_str().unwrap_or_default(), answer);
+    }
+    let joiner = answer["node"].as_str().unwrap_or_default().to_owned();
+    let info = wait_for(client, &joiner, &Value::Null)?;
+    finish(JOINED, &info, out)
+}
+
+/// Retries a request while the node is restarting, for example because another node has invited it
+/// at the same moment.
+fn patiently(mut ask: impl FnMut() -> Result<Value, CliError>) -> Result<Value, CliError> {
+    let since = Instant::now();
+    let mut starts = false;
+    loop {
+        match ask() {
+            Err(CliError::Refused { status: 503, message })
+                if (starts || message.starts_with(STARTING) || message.starts_with(UNKNOWN))
+                    && since.elapsed() < RESTART_MAX =>
+            {
+                // Keep retrying on any 503 from now on, because a node that has just booted needs a
+                // moment to reach a quorum.
+                starts = true;
+                std::thread::sleep(LOOK_EVERY);
+            }
+            other => return other,
+        }
+    }
+}
+
+/// Shows the progress of a node that is joining the cluster, and returns when the node has become a
+/// voting member of another cluster than `former`.
+fn wait_for(client: &Client, joiner: &str, former: &Value) -> Result<Value, CliError> {
+    let mut progress = Progress { shown: String::new(), since: Instant::now() };
+    let mut starts = false;
+    loop {
+        match client.get("/api/v1/cluster") {
+            Ok(info) if info["clusterId"] == *former => {
+                progress.show(&format!("{joiner} sets its data aside and joins"));
+            }
+            Ok(info) => {
+                let all = info["members"].as_array().cloned().unwrap_or_default();
+                let found = all.iter().find(|one| one["name"] == json!(joiner));
+                let is_up =
+                    |one: &&Value| one["status"] == json!("up") && one["votes"] == json!(true);
+                if all.len() > 1 && found.filter(is_up).is_some() {
+                    return Ok(info);
+                }
+                match found.filter(|_| all.len() > 1) {
+                    Some(one) => progress.show(&match one["lag"].as_u64() {
+                        Some(lag) => format!("{joiner} is a member and lacks {lag} log entries"),
+                        None => format!("{joiner} is a member and catches up"),
+                    }),
+                    None if starts => {}
+                    None => progress.show(&format!("{joiner} sets its data aside and joins")),
+                }
+            }
+            Err(CliError::Refused { status: 503, .. }) => {
+                starts = true;
+                let health = client.get("/api/v1/health").unwrap_or_default();
+                match health["reason"].as_str().filter(|why| why.contains(runtime::MERGING)) {
+                    Some(why) => progress.show(why),
+                    None => progress.show(&format!("{joiner} restarts")),
+                }
+            }
+            Err(CliError::Refused { status: 401, .. }) => {
+                let text = "this node now belongs to another cluster, which has its own users. \
+                            Log in again: tern login URL";
+                return Err(CliError::Usage(text.to_owned()));
+            }
+            Err(error) => return Err(error),
+        }
+        if progress.since.elapsed() > JOIN_MAX {
+            return Err(CliError::Serve(format!(
+                "the join has made no progress for {} s. Last state: {}. It goes on by itself: \
+                 see `tern cluster status` and the log of {joiner}",
+                JOIN_MAX.as_secs(),
+                progress.shown
+            )));
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+}
+
+struct Progress {
+    shown: String,
+    /// The time at which the progress message last changed.
+    since: Instant,
+}
+
+impl Progress {
+    fn show(&mut self, text: &str) {
+        if self.shown != text {
+            eprintln!("{}", clean(text));
+            text.clone_into(&mut self.shown);
+            self.since = Instant::now();
+        }
+    }
+}
+
+/// Returns whether the node is now operating in a different cluster than before. An empty member
+/// list means that the new cluster is not ready yet. A new cluster starts answering API requests
+/// before it has recorded its first member.
+fn is_another(before: &Value, info: &Value) -> bool {
+    let has_members = info["members"].as_array().is_some_and(|members| !members.is_empty());
+    info["clusterId"] != before["clusterId"] && info["quorum"] == json!(true) && has_members
+}
+
+fn leave(client: &Client, out: &Out) -> Result<(), CliError> {
+    let before = client.get("/api/v1/cluster")?;
+    let own = before["name"].as_str().unwrap_or_default().to_owned();
+    // The other members can remove this node before it has answered. The node then restarts, and
+    // reports an unknown outcome. The node's next responses show whether it has left.
+    let unknown = match client.post("/api/v1/cluster/leave", &json!({})) {
+        Ok(_) => None,
+        Err(error) if error.to_string().starts_with(UNKNOWN) => Some(error),
+        Err(error) => return Err(error),
+    };
+    let mut progress = Progress { shown: String::new(), since: Instant::now() };
+    loop {
+        match client.get("/api/v1/cluster") {
+            Ok(info) if is_another(&before, &info) => {
+                return finish(LEFT, &info, out);
+            }
+            Ok(info) => match unknown {
+                Some(error) if info["clusterId"] == before["clusterId"] => return Err(error),
+                Some(_) | None => progress.show(&format!("{own} leaves")),
+            },
+            Err(CliError::Refused { status: 503, .. }) => {
+                progress.show(&format!("{own} sets its data aside and starts alone"));
+            }
+            // When a node leaves the cluster, it archives its data, including the user accounts.
+            // The CLI's account then no longer exists on the node, so the node responds with 401.
+            // Treat this authentication failure as a sign that the node has left the cluster.
+            Err(CliError::Refused { status: 401, .. }) => {
+                return out.done(LEFT, &json!({"state": "done", "message": LEFT, "node": own}));
+            }
+            Err(error) => return Err(error),
+        }
+        if progress.since.elapsed() > JOIN_MAX {
+            let text = format!("not done yet: {}. It goes on by itself", progress.shown);
+            return Err(CliError::Serve(text));
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+}
+
+fn recover(accepts: bool, end_sessions: bool, client: &Client, out: &Out) -> Result<(), CliError> {
+    if !accepts {
+        let text = "this gives up what only the lost nodes knew, and makes a new cluster with the \
+                    data of this node. If the other nodes or their disks can come back, start them \
+                    instead. Otherwise add --accept-data-loss";
+        return Err(CliError::Usage(text.to_owned()));
+    }
+    let before = match client.get("/api/v1/cluster") {
+        // A node that has booted from a copied data folder might respond with 503, because it does
+        // not know its cluster yet.
+        Err(CliError::Refused { status: 503, .. }) => Value::Null,
+        answer => answer?,
+    };
+    let body = json!({"acceptDataLoss": true, "endSessions": end_sessions});
+    let answer = client.post("/api/v1/cluster/recover", &body)?;
+    let message = answer["message"].as_str().unwrap_or_default().to_owned();
+    let mut progress = Progress { shown: String::new(), since: Instant::now() };
+    loop {
+        match client.get("/api/v1/cluster") {
+            Ok(info) if is_another(&before, &info) => {
+                return finish(&message, &info, out);
+            }
+            Ok(_) | Err(CliError::Refused { status: 503, .. }) => {
+                progress.show("the node restarts and reads all its data");
+            }
+            Err(error) => return Err(error),
+        }
+        if progress.since.elapsed() > JOIN_MAX {
+            let text = "not done yet; it goes on by itself: see the log of the node";
+            return Err(CliError::Serve(text.to_owned()));
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+}
+
+/// The warning that is printed after an unreachable node has been removed from the cluster.
+const MAY_HAVE_FRAMES: &str = "that node was not reached. It may have acknowledged readings that \
+     no other node has. Before you erase its disk, start it and let it join the cluster again: \
+     the readings then become events";
+
+fn remove(node: &str, client: &Client, out: &Out) -> Result<(), CliError> {
+    let before = client.get("/api/v1/cluster")?;
+    let answer = client.post("/api/v1/cluster/remove", &json!({"node": node}))?;
+    let message = answer["message"].as_str().unwrap_or_default();
+    match answer["state"].as_str() {
+        Some("ignored") => out.done(message, &answer),
+        Some("done") => {
+            let mut members = before["members"].as_array().into_iter().flatten();
+            if members.any(|one| one["name"] == answer["node"] && one["running"] == json!(false)) {
+                eprintln!("note: {MAY_HAVE_FRAMES}");
+            }
+            finish(REMOVED, &client.get("/api/v1/cluster")?, out)
+        }
+        Some(_) | None => {
+            let text = "the removal is decided but not done yet: see `tern cluster status`";
+            Err(CliError::Serve(text.to_owned()))
+        }
+    }
+}
+
+fn finish(message: &str, info: &Value, out: &Out) -> Result<(), CliError> {
+    if out.json {
+        let mut answer = with_lists(info);
+        answer["message"] = json!(message);
+        return out.line(&answer.to_string());
+    }
+    out.line(message)?;
+    out.line(&status_line(info))?;
+    advise(info);
+    Ok(())
+}
+
+/// Prints the server's advice to standard error, so that the advice does not disturb programs that
+/// parse standard output.
+fn advise(info: &Value) {
+    for text in info["advice"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        eprintln!("note: {}", clean(text));
+    }
+}
+
+/// Returns the running or the stopped nodes. As in EMQX, a cleaned member is in neither list.
+fn names(info: &Value, running: bool) -> Vec<String> {
+    let all = info["members"].as_array().into_iter().flatten();
+    let wanted = all.filter(|one| one["running"] == json!(running) && one["status"] != "cleaned");
+    let mut names: Vec<_> = wanted.filter_map(|one| one["name"].as_str()).map(clean).collect();
+    names.sort();
+    names
+}
+
+/// Returns a line that names the members with full disks; `None` if no disk is full.
+fn full_disks(info: &Value) -> Option<String> {
+    let all = info["members"].as_array().into_iter().flatten();
+    let full = all.filter(|one| one["diskFull"] == json!(true));
+    let names: Vec<_> = full.filter_map(|one| one["name"].as_str()).map(clean).collect();
+    (!names.is_empty()).then(|| format!("disk full: {}", names.join(", ")))
+}
+
+/// Formats the members as a list of Erlang tuples, which is the format that scripts written for
+/// EMQX expect.
+fn status_line(info: &Value) -> String {
+    let atoms = |running| {
+        let quoted: Vec<_> = names(info, running).iter().map(|name| format!("'{name}'")).collect();
+        quoted.join(",")
+    };
+    let mut parts = vec![format!("{{running_nodes,[{}]}}", atoms(true))];
+    let stopped = atoms(false);
+    if !stopped.is_empty() {
+        parts.push(format!("{{stopped_nodes,[{stopped}]}}"));
+    }
+    format!("Cluster status: [{}]", parts.join(",\n                 "))
+}
+
+/// Returns the cluster status as JSON, adding the `running_nodes` and `stopped_nodes` lists that
+/// newer EMQX versions provide.
+fn with_lists(info: &Value) -> Value {
+    let mut info = info.clone();
+    info["running_nodes"] = json!(names(&info, true));
+    info["stopped_nodes"] = json!(names(&info, false));
+    info
+}
+
+fn members(info: &Value, detailed: bool) -> Vec<String> {
+    let mut all = info["members"].as_array().cloned().unwrap_or_default();
+    for one in &mut all {
+        let role = match (one["leads"] == json!(true), one["votes"] == json!(true)) {
+            (true, _) => "leader",
+            (false, true) if one["witness"] == json!(true) => "witness",
+            (false, true) => "voter",
+            (false, false) => "learner",
+        };
+        one["role"] = json!(role);
+        one["here"] = json!(one["nodeId"] == info["nodeId"]);
+    }
+    let mut columns =
+        vec![("NAME", "/name"), ("STATUS", "/status"), ("RUNNING", "/running"), ("ROLE", "/role")];
+    if detailed {
+        let more =
+            [("ID", "/nodeId"), ("ADDRESS", "/address"), ("STARTS", "/boot"), ("LAG", "/lag")];
+        columns.extend(more);
+        columns.push(("HERE", "/here"));
+    }
+    table(&columns, &all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn info(running: &[bool]) -> Value {
+        let one = |(number, running): (usize, &bool)| {
+            json!({"name": format!("n{}@h", number + 1), "running": running, "votes": true,
+                "leads": number == 0, "nodeId": number, "status": "up"})
+        };
+        let members: Vec<Value> = running.iter().enumerate().map(one).collect();
+        json!({"members": members, "nodeId": 0})
+    }
+
+    #[test]
+    fn the_status_is_a_list_of_tuples() {
+        let all = info(&[true, true]);
+        assert_eq!(status_line(&all), "Cluster status: [{running_nodes,['n1@h','n2@h']}]");
+        assert_eq!(
+            status_line(&info(&[true, false])),
+            "Cluster status: [{running_nodes,['n1@h']},\n                 {stopped_nodes,['n2@h']}]"
+        );
+        let lists = with_lists(&info(&[true, false]));
+        assert_eq!(lists["running_nodes"], json!(["n1@h"]));
+        assert_eq!(lists["stopped_nodes"], json!(["n2@h"]));
+        let lines = members(&all, false);
+        assert_eq!(lines[1], "n1@h  up      yes      leader");
+        assert_eq!(full_disks(&all), None);
+        let mut full = all;
+        full["members"][1]["diskFull"] = json!(true);
+        assert_eq!(full_disks(&full).unwrap(), "disk full: n2@h");
+    }
+}

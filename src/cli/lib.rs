@@ -1,0 +1,315 @@
+//! Defines the arguments of the `tern` command, and calls the module that runs each subcommand.
+
+#[macro_use]
+extern crate terminal;
+
+mod account;
+mod backup;
+mod cluster;
+mod cookie;
+mod delete;
+mod device;
+mod discovery;
+mod doctor;
+mod events;
+mod examples;
+pub mod frame;
+mod help;
+mod import;
+mod install;
+mod locate;
+mod login;
+mod mqtt;
+mod mqtt_limits;
+mod netsplit;
+mod network;
+mod parents;
+mod print;
+mod serve;
+mod signals;
+mod upgrade;
+mod width;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::builder::FalseyValueParser;
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
+
+use client::{CliError, Client};
+pub use import::file as device_file;
+use print::Out;
+
+/// The parsed arguments of the `tern` command. This wrapper adds default argument descriptions to
+/// the `--help` output and wraps long lines.
+#[derive(Debug)]
+struct Cli(Line);
+
+/// A LoRaWAN network server that runs on a single node or as a cluster.
+#[derive(Debug, Parser)]
+#[command(name = "tern", version, after_help = examples::TERN, max_term_width = 100)]
+struct Line {
+    #[command(flatten)]
+    common: Common,
+    #[command(subcommand)]
+    command: Command,
+}
+
+impl Parser for Cli {}
+
+impl CommandFactory for Cli {
+    fn command() -> clap::Command {
+        help::complete(Line::command())
+    }
+
+    fn command_for_update() -> clap::Command {
+        help::complete(Line::command_for_update())
+    }
+}
+
+impl FromArgMatches for Cli {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Line::from_arg_matches(matches).map(Self)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.update_from_arg_matches(matches)
+    }
+}
+
+/// Options shared by all commands: which server to use, and the output format.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Options of every command")]
+pub(crate) struct Common {
+    /// Data folder of a server on this machine.
+    #[arg(long, global = true, env = "TERN_DATA", hide_env_values = true, value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// Remote server, like http://10.0.0.5:8080
+    #[arg(long, global = true, env = "TERN_URL", hide_env_values = true, value_name = "URL")]
+    url: Option<String>,
+    /// CA file (PEM) to trust for HTTPS.
+    #[arg(long = "ca", global = true, env = "TERN_CA_FILE", hide_env_values = true)]
+    #[arg(value_name = "FILE")]
+    ca_file: Option<String>,
+    /// Print JSON instead of tables.
+    #[arg(long, global = true, env = "TERN_JSON", hide_env_values = true,
+          value_parser = FalseyValueParser::new())]
+    json: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run a node.
+    #[command(after_help = examples::serve())]
+    Serve(serve::ServeArgs),
+    /// Run a demo of one or more nodes, with simulated gateways and devices that use real sockets.
+    #[command(after_help = examples::DEMO)]
+    Demo(demo::DemoArgs),
+    /// Diagnose problems on this machine and between nodes, and suggest fixes.
+    #[command(after_help = doctor::HELP)]
+    Doctor(serve::ServeArgs),
+    /// Print the version of this program, and the server's version if a server is reachable.
+    Version,
+    /// Watch gateway traffic in real time. The output shows what happened to each frame, and
+    /// suggests how to fix problems.
+    #[command(after_help = examples::WATCH)]
+    Watch(events::WatchArgs),
+    /// Log in to a server on another machine; later commands use this login.
+    #[command(after_help = examples::LOGIN)]
+    Login(login::LoginArgs),
+    /// Log out.
+    Logout,
+    /// Manage tenants and their users.
+    #[command(subcommand)]
+    Tenant(network::TenantCommand),
+    /// Manage applications: groups of devices whose events belong together.
+    #[command(subcommand)]
+    Application(network::ApplicationCommand),
+    /// Manage device profiles: settings that devices of one kind share.
+    #[command(subcommand)]
+    Profile(network::ProfileCommand),
+    /// Manage devices: registration, keys, activation, import.
+    #[command(subcommand)]
+    Device(device::DeviceCommand),
+    /// Manage gateways.
+    #[command(subcommand)]
+    Gateway(network::GatewayCommand),
+    /// Manage the downlink queue of a device.
+    #[command(subcommand)]
+    Queue(device::QueueCommand),
+    /// Manage the users that can log in.
+    #[command(subcommand)]
+    User(account::UserCommand),
+    /// Manage API keys for programs.
+    #[command(subcommand)]
+    ApiKey(account::ApiKeyCommand),
+    /// Manage accounts of the MQTT broker.
+    #[command(subcommand)]
+    MqttUser(account::MqttUserCommand),
+    /// Show or disconnect the clients of the MQTT broker.
+    #[command(subcommand)]
+    Mqtt(mqtt::MqttCommand),
+    /// Show which MQTT topics have subscribers on which nodes.
+    Routes {
+        #[command(subcommand)]
+        command: Option<mqtt::RoutesCommand>,
+    },
+    /// Show the event log.
+    #[command(after_help = examples::EVENTS)]
+    Events(events::EventsArgs),
+    /// Decode a LoRaWAN frame, or check a file of frames.
+    #[command(subcommand)]
+    Frame(frame::command::FrameCommand),
+    /// Show the state of a node, or take it out of service.
+    #[command(subcommand)]
+    Node(account::NodeCommand),
+    /// Show the members of the cluster, and add or remove nodes.
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Show the status of automatic node discovery, or re-enable discovery.
+    #[command(subcommand, after_help = discovery::TEACH)]
+    Discovery(discovery::DiscoveryCommand),
+    /// Back up all of the cluster's committed data to a file, without stopping the cluster.
+    #[command(after_help = examples::BACKUP)]
+    Backup(backup::BackupArgs),
+    /// Restore a backup into an empty data folder; `tern serve` then starts a new cluster from that
+    /// folder.
+    #[command(after_help = examples::RESTORE)]
+    Restore(backup::RestoreArgs),
+    /// Prepare this node for shutdown: hand over gateways, clients and leadership to other nodes.
+    Drain(account::DrainArgs),
+    /// Check whether the node is ready; containers and scripts can use the exit status.
+    Health(install::HealthArgs),
+    /// Print a shell completion script for `tern`.
+    Completions(install::CompletionsArgs),
+    /// Print a man page, or write all man pages into a folder.
+    Man(install::ManArgs),
+}
+
+/// Parses the process's command-line arguments, and runs the requested command.
+pub fn main() -> ExitCode {
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        Err(error) => {
+            match help::explained(&error) {
+                Some(text) => eprint!("{text}"),
+                // Nothing can be done about a closed terminal, so ignore the error.
+                None => drop(error.print()),
+            }
+            return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
+        }
+    };
+    match run(cli) {
+        Ok(code) => code,
+        Err(CliError::Closed) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("tern: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(cli: Cli) -> Result<ExitCode, CliError> {
+    let Cli(Line { common, command }) = cli;
+    let out = Out::new(common.json);
+    if !matches!(command, Command::Serve(_) | Command::Demo(_)) {
+        signals::end_if_process_1()
+            .map_err(|error| CliError::Serve(format!("signals: {error}")))?;
+    }
+    match command {
+        Command::Serve(args) => return serve::run(&args, common.data.as_deref()),
+        Command::Demo(args) => return serve::demo(args, out.json),
+        Command::Doctor(args) => return doctor::run(&args, &common, &out),
+        Command::Frame(command) => return frame::command::run(command, &out),
+        Command::Version => return login::version(&common, &out),
+        Command::Login(args) => return login::login(&args, &common, &out).map(|()| ok()),
+        Command::Logout => return login::logout(&common, &out).map(|()| ok()),
+        Command::Health(args) => return install::health(&args, &common, &out),
+        Command::Completions(args) => return install::completions(&args, &out).map(|()| ok()),
+        Command::Man(args) => return install::man(&args, &out).map(|()| ok()),
+        Command::Restore(args) => return backup::restore(&args, &common, &out).map(|()| ok()),
+        Command::Backup(backup::BackupArgs { command: Some(command), .. }) => {
+            return backup::verify(&command, &out).map(|()| ok());
+        }
+        Command::Cluster(cluster::ClusterCommand::Cookie { command }) => {
+            return cookie::cookie(command.as_ref(), &common, &out).map(|()| ok());
+        }
+        Command::Watch(_)
+        | Command::Tenant(_)
+        | Command::Application(_)
+        | Command::Profile(_)
+        | Command::Device(_)
+        | Command::Gateway(_)
+        | Command::Queue(_)
+        | Command::User(_)
+        | Command::ApiKey(_)
+        | Command::MqttUser(_)
+        | Command::Mqtt(_)
+        | Command::Routes { .. }
+        | Command::Events(_)
+        | Command::Node(_)
+        | Command::Cluster(_)
+        | Command::Discovery(_)
+        | Command::Backup(_)
+        | Command::Drain(_) => {}
+    }
+    let is_about_one_node = matches!(
+        command,
+        Command::Drain(_)
+            | Command::Node(account::NodeCommand::Drain(_))
+            | Command::Discovery(_)
+            | Command::Cluster(
+                cluster::ClusterCommand::Join { .. }
+                    | cluster::ClusterCommand::Leave
+                    | cluster::ClusterCommand::Standalone
+                    | cluster::ClusterCommand::Recover { .. }
+            )
+    );
+    let place = if is_about_one_node { common.own_server() } else { common.server() };
+    run_at_server(command, Client::new(place?)?, out)
+}
+
+/// Runs a command that only sends requests to a server.
+fn run_at_server(command: Command, client: Client, out: Out) -> Result<ExitCode, CliError> {
+    match command {
+        Command::Watch(args) => events::watch(&args, &client, &out),
+        Command::Tenant(command) => network::tenant(command, &client, &out),
+        Command::Application(command) => network::application(command, &client, &out),
+        Command::Profile(command) => network::profile(command, &client, &out),
+        Command::Device(command) => device::device(command, &client, &out),
+        Command::Gateway(command) => network::gateway(command, &client, &out),
+        Command::Queue(command) => device::queue(command, &client, &out),
+        Command::User(command) => account::user(command, &client, &out),
+        Command::ApiKey(command) => account::api_key(command, &client, &out),
+        Command::MqttUser(command) => account::mqtt_user(command, &client, &out),
+        Command::Mqtt(command) => mqtt::mqtt(command, &client, &out),
+        Command::Routes { command } => mqtt::routes(command.as_ref(), &client, &out),
+        Command::Events(args) => events::events(&args, &client, &out),
+        Command::Node(command) => account::node(command, &client, &out),
+        Command::Cluster(command) => cluster::cluster(command, &client, &out),
+        Command::Discovery(command) => discovery::run(&command, &client, &out),
+        Command::Backup(args) => backup::backup(&args, &client, &out),
+        Command::Drain(args) => account::node(account::NodeCommand::Drain(args), &client, &out),
+        Command::Serve(_)
+        | Command::Demo(_)
+        | Command::Doctor(_)
+        | Command::Frame(_)
+        | Command::Version
+        | Command::Login(_)
+        | Command::Restore(_)
+        | Command::Health(_)
+        | Command::Completions(_)
+        | Command::Man(_)
+        | Command::Logout => Ok(()),
+    }
+    .map(|()| ok())
+}
+
+fn ok() -> ExitCode {
+    ExitCode::SUCCESS
+}
+
+#[cfg(test)]
+mod advice_tests;
+#[cfg(test)]
+mod tests;

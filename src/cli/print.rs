@@ -1,0 +1,237 @@
+//! Prints results: aligned tables for people, and JSON for programs. Colours are used only on a
+//! terminal. Everything that is printed here is escaped (see `crate::terminal`).
+
+use std::io::{self, IsTerminal, Write};
+
+use serde_json::Value;
+use terminal::{escape, escape_lines};
+
+use super::CliError;
+use super::width::{fit_columns, pad, width_of};
+
+/// Prints the server's responses as tables or as JSON.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Out {
+    /// Whether to print JSON instead of tables.
+    pub(super) json: bool,
+    is_terminal: bool,
+}
+
+/// The colour in which a string is printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Colour {
+    Plain,
+    Green,
+    Red,
+    Dim,
+}
+
+impl Out {
+    /// Creates a printer for standard output.
+    pub(super) fn new(json: bool) -> Self {
+        let wanted = std::env::var_os("NO_COLOR").is_none();
+        Self { json, is_terminal: io::stdout().is_terminal() && wanted }
+    }
+
+    /// Prints a text and a line feed.
+    pub(super) fn line(&self, text: &str) -> Result<(), CliError> {
+        write(&format!("{}\n", escape_lines(text)))
+    }
+
+    /// Prints one line that is made of parts in different colours.
+    pub(super) fn coloured(&self, parts: &[(Colour, &str)]) -> Result<(), CliError> {
+        let parts = parts.iter().map(|(colour, text)| self.paint(*colour, &escape(text)));
+        write(&(parts.collect::<String>() + "\n"))
+    }
+
+    /// Prints the content of a file. A file or a pipe gets it unchanged, and a failure to write is
+    /// an error, because the rest would be missing unnoticed.
+    pub(super) fn data(&self, content: &str) -> Result<(), CliError> {
+        let mut out = io::stdout().lock();
+        let content = if out.is_terminal() { escape_lines(content) } else { content.into() };
+        match out.write_all(content.as_bytes()).and_then(|()| out.flush()) {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(CliError::Closed),
+            Err(error) => Err(CliError::Usage(format!("standard output: {error}"))),
+        }
+    }
+
+    /// Colours `text` if standard output is a terminal and `NO_COLOR` is not set.
+    fn paint(&self, colour: Colour, text: &str) -> String {
+        let code = match colour {
+            Colour::Plain => return text.to_owned(),
+            Colour::Green => "32",
+            Colour::Red => "31",
+            Colour::Dim => "2",
+        };
+        if self.is_terminal { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+    }
+
+    /// Prints a command's result: the message `text` by default, or the server's response in JSON
+    /// mode.
+    pub(super) fn done(&self, text: &str, answer: &Value) -> Result<(), CliError> {
+        if self.json { self.line(&answer.to_string()) } else { self.line(text) }
+    }
+
+    /// Prints a list as JSON, or as a table with the given columns.
+    pub(super) fn list(&self, answer: &Value, columns: &[(&str, &str)]) -> Result<(), CliError> {
+        if self.json {
+            return self.line(&answer.to_string());
+        }
+        let items = answer["result"].as_array().cloned().unwrap_or_default();
+        // On a terminal, the table is truncated to fit the terminal's width. Output to a file or a
+        // pipe is not truncated.
+        let size = rustix::termios::tcgetwinsize(io::stdout());
+        let width = size.map_or(0, |size| usize::from(size.ws_col));
+        for line in table_within(columns, &items, if width == 0 { usize::MAX } else { width }) {
+            self.line(&line)?;
+        }
+        if items.is_empty() && width > 0 {
+            self.line("(none)")?;
+        }
+        let total = answer["totalCount"].as_u64().unwrap_or(0);
+        let shown = u64::try_from(items.len()).unwrap_or(0);
+        if total > shown {
+            self.line(&format!("{shown} of {total}: see --limit, --offset, --search"))?;
+        }
+        Ok(())
+    }
+
+    /// Prints one object as JSON, or as a list of its fields.
+    pub(super) fn object(&self, answer: &Value) -> Result<(), CliError> {
+        if self.json {
+            return self.line(&answer.to_string());
+        }
+        let rows = fields_of(answer);
+        let width = rows.iter().map(|(name, _)| width_of(name)).max().unwrap_or(0);
+        for (name, text) in rows {
+            self.line(&format!("{}  {text}", pad(&name, width)))?;
+        }
+        Ok(())
+    }
+}
+
+fn write(text: &str) -> Result<(), CliError> {
+    let mut out = io::stdout().lock();
+    // If the program that reads the output closes the pipe, as `head` does, the `tern` command
+    // exits without an error.
+    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|_| CliError::Closed)
+}
+
+/// Formats `items` as the lines of a table, making each column wide enough for its contents.
+pub(super) fn table(columns: &[(&str, &str)], items: &[Value]) -> Vec<String> {
+    table_within(columns, items, usize::MAX)
+}
+
+/// Formats `items` as the lines of a table. If the table is wider than the terminal, truncates the
+/// widest columns.
+fn table_within(columns: &[(&str, &str)], items: &[Value], terminal: usize) -> Vec<String> {
+    let mut rows = vec![columns.iter().map(|(head, _)| (*head).to_owned()).collect::<Vec<_>>()];
+    for item in items {
+        rows.push(columns.iter().map(|(_, path)| cell(item.pointer(path))).collect());
+    }
+    let mut widths: Vec<usize> = (0..columns.len())
+        .map(|column| rows.iter().map(|row| width_of(&row[column])).max().unwrap_or(0))
+        .collect();
+    fit_columns(&mut widths, terminal);
+    rows.iter()
+        .map(|row| {
+            let cells = row.iter().zip(&widths).map(|(cell, width)| pad(cell, *width));
+            cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+        })
+        .collect()
+}
+
+/// Formats a JSON value as a table cell.
+fn cell(value: Option<&Value>) -> String {
+    match value {
+        None | Some(Value::Null) => "-".to_owned(),
+        Some(Value::String(text)) if text.is_empty() => "-".to_owned(),
+        Some(Value::String(text)) => clean(text),
+        Some(Value::Bool(yes)) => if *yes { "yes" } else { "no" }.to_owned(),
+        Some(value @ (Value::Number(_) | Value::Array(_) | Value::Object(_))) => {
+            clean(&value.to_string())
+        }
+    }
+}
+
+/// Escapes a value before it is measured or put into a line, which its line feeds would break.
+pub(super) fn clean(text: &str) -> String {
+    escape(text).into_owned()
+}
+
+/// Flattens a server response into pairs of field name and value. The server wraps the requested
+/// object in an outer field such as `device`. That prefix is dropped, so `device.name` becomes
+/// `name`.
+fn fields_of(answer: &Value) -> Vec<(String, String)> {
+    let mut rows = Vec::new();
+    let fields = answer.as_object().map(|fields| fields.iter().collect::<Vec<_>>());
+    for (name, value) in fields.unwrap_or_default() {
+        let is_wrapper = matches!(
+            name.as_str(),
+            "tenant"
+                | "user"
+                | "application"
+                | "deviceProfile"
+                | "device"
+                | "deviceKeys"
+                | "deviceActivation"
+                | "gateway"
+        );
+        flatten(if is_wrapper { "" } else { name }, value, &mut rows);
+    }
+    rows
+}
+
+fn flatten(prefix: &str, value: &Value, rows: &mut Vec<(String, String)>) {
+    let join = |name: &str| match prefix {
+        "" => clean(name),
+        prefix => format!("{prefix}.{}", clean(name)),
+    };
+    match value {
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                flatten(&join(name), value, rows);
+            }
+        }
+        Value::Array(items) if items.iter().all(|item| !item.is_object()) => {
+            let items: Vec<_> = items.iter().map(|item| cell(Some(item))).collect();
+            rows.push((prefix.to_owned(), items.join(", ")));
+        }
+        Value::Array(items) => {
+            for (number, item) in items.iter().enumerate() {
+                flatten(&join(&number.to_string()), item, rows);
+            }
+        }
+        plain @ (Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_)) => {
+            rows.push((prefix.to_owned(), cell(Some(plain))));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_table_is_aligned_and_clean() {
+        let items = [
+            json!({"name": "a", "on": true, "inner": {"n": 5}}),
+            json!({"name": "longer\u{1b}[2J", "on": false, "inner": {}}),
+        ];
+        let lines = table(&[("NAME", "/name"), ("ON", "/on"), ("N", "/inner/n")], &items);
+        let expected =
+            ["NAME             ON   N", "a                yes  5", r"longer\u001b[2J  no   -"];
+        assert_eq!(lines, expected);
+    }
+
+    #[test]
+    fn an_object_is_flattened() {
+        let answer = json!({"device": {"devEui": "1", "tags": {"a": "b"}}, "createdAt": null});
+        let rows = fields_of(&answer);
+        let pair = |name: &str, text: &str| (name.to_owned(), text.to_owned());
+        assert_eq!(rows, [pair("createdAt", "-"), pair("devEui", "1"), pair("tags.a", "b")]);
+    }
+}

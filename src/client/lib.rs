@@ -1,0 +1,429 @@
+//! The HTTP client with which the commands talk to a server. The connection uses the Unix socket in
+//! the server's data folder, or TCP with or without TLS.
+//!
+//! Each request opens a new connection. The HTTP client is `hyper`, because small blocking clients
+//! do not support Unix sockets.
+
+#[macro_use]
+extern crate terminal;
+
+mod remote;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use node::api::wire::STALE_HEADER;
+use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::UnixStream;
+use tokio::runtime::Runtime;
+use tokio_rustls::rustls::ClientConfig;
+
+pub use self::remote::Remote;
+
+/// File name of the server's Unix socket in its data folder.
+pub const SOCKET: &str = "tern.sock";
+/// Timeout for connecting to a server and receiving its response.
+const CALL_TIME_MAX: Duration = Duration::from_secs(40);
+/// Maximum length of one line in a stream of JSON lines, in bytes.
+const LINE_BYTES_MAX: usize = 4 << 20;
+
+/// The reason why a command failed. The text of each error tells the user what to do next.
+#[derive(Debug, thiserror::Error)]
+pub enum CliError {
+    /// The command found no server.
+    #[error(
+        "no server found (looked for {looked}). Start one: tern serve --region EU868. Or say where \
+         it runs: --data DIR on its own host, tern login http://HOST:8080 from another one"
+    )]
+    NoServer {
+        /// The locations that were searched for a running server, as text for the error message.
+        looked: String,
+    },
+    /// No server responds at the address or Unix socket that the command tried.
+    #[error("no server answers at {place}: {why}. Is `tern serve` running there?")]
+    NoAnswer {
+        /// The network address or Unix socket that the command tried to connect to.
+        place: String,
+        /// Why the request to the server failed.
+        why: String,
+    },
+    /// The TLS connection failed, for example because the server's certificate is not trusted.
+    #[error("{place}: {why}")]
+    Tls {
+        /// URL of the server.
+        place: String,
+        /// A description of the failure, with advice for the user.
+        why: String,
+    },
+    /// No running server is using the given data folder.
+    #[error(
+        "no server runs on the data folder {}. Start it: tern serve --data {}. Or name another \
+         place: --data DIR, or --url http://HOST:8080 after tern login", .0.display(), .0.display()
+    )]
+    NotRunning(PathBuf),
+    /// The server refused the request.
+    #[error("{message}")]
+    Refused {
+        /// The HTTP status code of the response.
+        status: u16,
+        /// The server's error message.
+        message: String,
+    },
+    /// The arguments are wrong, or they ask for something impossible.
+    #[error("{0}")]
+    Usage(String),
+    /// An error occurred with a file that the user specified.
+    #[error("{path}: {why}")]
+    File {
+        /// Path of the file.
+        path: PathBuf,
+        /// The reason why the command cannot use the file.
+        why: String,
+    },
+    /// The server failed to start, or has exited.
+    #[error("{0}")]
+    Serve(String),
+    /// The program that reads the output has closed the pipe.
+    #[error("closed")]
+    Closed,
+}
+
+/// The endpoint at which a server accepts requests: a Unix socket or a network address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// Path of the Unix socket in the server's data folder.
+    Socket(PathBuf),
+    /// A server that is reached over TCP.
+    Tcp {
+        /// The server's URL.
+        remote: Remote,
+        /// The user's login token.
+        token: Option<String>,
+        /// A PEM file of CA certificates to trust instead of the system trust store.
+        ca_file: Option<String>,
+    },
+}
+
+impl Place {
+    /// Returns the path of the socket, or the URL.
+    pub fn name(&self) -> String {
+        match self {
+            Self::Socket(path) => path.display().to_string(),
+            Self::Tcp { remote, .. } => remote.to_string(),
+        }
+    }
+
+    /// Returns the server's host name, for use in example commands such as `mosquitto_sub`.
+    pub fn host(&self) -> String {
+        match self {
+            Self::Socket(_) => "localhost".to_owned(),
+            Self::Tcp { remote, .. } => remote.host().to_owned(),
+        }
+    }
+}
+
+/// An HTTP client for one server.
+#[derive(Debug)]
+pub struct Client {
+    place: Place,
+    runtime: Runtime,
+    /// The TLS configuration, if the server uses HTTPS.
+    tls: Option<Arc<ClientConfig>>,
+    /// Timeout for receiving a response. The timeout applies once to the response headers, and then
+    /// again to the body.
+    patience: Duration,
+}
+
+impl Client {
+    /// Creates a client without connecting to the server.
+    pub fn new(place: Place) -> Result<Self, CliError> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| CliError::Serve(error.to_string()))?;
+        let tls = match &place {
+            Place::Tcp { remote, ca_file, .. } if remote.is_https => {
+                let config = tls::client_config(ca_file.as_deref(), None);
+                Some(config.map_err(|why| distrusted(remote, ca_file.as_deref(), why))?)
+            }
+            Place::Tcp { .. } | Place::Socket(_) => None,
+        };
+        Ok(Self { place, runtime, tls, patience: CALL_TIME_MAX })
+    }
+
+    /// Overrides the timeout for the server's responses.
+    pub fn within(self, patience: Duration) -> Self {
+        Self { patience, ..self }
+    }
+
+    /// Returns the server's endpoint, which is either a network address or a Unix socket path.
+    pub const fn place(&self) -> &Place {
+        &self.place
+    }
+
+    /// Sends a GET request.
+    pub fn get(&self, path: &str) -> Result<Value, CliError> {
+        self.call(Method::GET, path, None)
+    }
+
+    /// Sends a POST request.
+    pub fn post(&self, path: &str, body: &Value) -> Result<Value, CliError> {
+        self.call(Method::POST, path, Some(body))
+    }
+
+    /// Sends a PUT request.
+    pub fn put(&self, path: &str, body: &Value) -> Result<Value, CliError> {
+        self.call(Method::PUT, path, Some(body))
+    }
+
+    /// Sends a DELETE request.
+    pub fn delete(&self, path: &str) -> Result<Value, CliError> {
+        self.call(Method::DELETE, path, None)
+    }
+
+    fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value, CliError> {
+        self.runtime.block_on(async {
+            let response = self.send(method, path, body).await?;
+            let status = response.status();
+            let is_stale = response.headers().contains_key(STALE_HEADER);
+            let bytes = response.into_body().collect();
+            let bytes = tokio::time::timeout(self.patience, bytes).await;
+            let bytes = bytes.map_err(|_| self.silent("the answer stopped"))?;
+            let bytes = bytes.map_err(|error| self.silent(&error.to_string()))?.to_bytes();
+            if status.is_success() {
+                let mut answer = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
+                if is_stale {
+                    mark_stale(&mut answer);
+                }
+                return Ok(answer);
+            }
+            Err(self.refused(status, &bytes))
+        })
+    }
+
+    /// Sends a POST request, and passes each chunk of the response body to the `each` callback.
+    ///
+    /// * Errors: the server or the callback returns an error, or the download is truncated.
+    pub fn download(
+        &self,
+        path: &str,
+        body: &Value,
+        mut each: impl FnMut(&[u8]) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
+        self.runtime.block_on(async {
+            let response = self.send(Method::POST, path, Some(body)).await?;
+            let status = response.status();
+            let mut body = response.into_body();
+            if !status.is_success() {
+                let bytes = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
+                return Err(self.refused(status, &bytes));
+            }
+            while let Some(frame) = body.frame().await {
+                let frame = frame.map_err(|error| self.silent(&error.to_string()))?;
+                each(frame.data_ref().map_or(&[][..], |data| data))?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Reads JSON lines until the server closes the stream or the `each` callback returns an error.
+    pub fn stream(
+        &self,
+        path: &str,
+        mut each: impl FnMut(&Value) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
+        self.runtime.block_on(async {
+            let response = self.send(Method::GET, path, None).await?;
+            let status = response.status();
+            let mut body = response.into_body();
+            if !status.is_success() {
+                let bytes = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
+                return Err(self.refused(status, &bytes));
+            }
+            let mut buffer = Vec::new();
+            while let Some(frame) = body.frame().await {
+                let frame = frame.map_err(|error| self.silent(&error.to_string()))?;
+                buffer.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
+                while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
+                    let line: Vec<u8> = buffer.drain(..=end).collect();
+                    if let Ok(value) = serde_json::from_slice::<Value>(&line) {
+                        each(&value)?;
+                    }
+                }
+                if buffer.len() > LINE_BYTES_MAX {
+                    return Err(self.silent("a line without end"));
+                }
+            }
+            Err(self.silent("it ended the stream"))
+        })
+    }
+
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Response<Incoming>, CliError> {
+        let bytes = body.map_or_else(Bytes::new, |body| Bytes::from(body.to_string()));
+        let host = match &self.place {
+            Place::Socket(_) => "tern".to_owned(),
+            Place::Tcp { remote, .. } => remote.authority(),
+        };
+        let mut request = Request::builder().method(method).uri(path).header("host", host);
+        if body.is_some() {
+            request = request.header("content-type", "application/json");
+        }
+        if let Place::Tcp { token: Some(token), .. } = &self.place {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        let request = request.body(Full::new(bytes));
+        let request = request.map_err(|error| CliError::Usage(error.to_string()))?;
+        let sent = async {
+            match &self.place {
+                Place::Socket(path) => {
+                    let stream = UnixStream::connect(path).await;
+                    exchange(stream.map_err(|error| self.unreachable(path, &error))?, request).await
+                }
+                Place::Tcp { remote, ca_file, .. } => {
+                    let stream = remote.connect().await;
+                    let stream = stream.map_err(|error| self.silent(&error.to_string()))?;
+                    match &self.tls {
+                        Some(config) => {
+                            let failed = |error| {
+                                distrusted(remote, ca_file.as_deref(), tls::explain(&error))
+                            };
+                            exchange(remote.secure(stream, config).await.map_err(failed)?, request)
+                                .await
+                        }
+                        None => exchange(stream, request).await,
+                    }
+                }
+            }
+            .map_err(|error| self.silent(&error.to_string()))
+        };
+        let in_time = tokio::time::timeout(self.patience, sent).await;
+        in_time.unwrap_or_else(|_| Err(self.silent("it does not answer")))
+    }
+
+    fn silent(&self, why: &str) -> CliError {
+        CliError::NoAnswer { place: self.place.name(), why: why.to_owned() }
+    }
+
+    fn unreachable(&self, path: &Path, error: &std::io::Error) -> CliError {
+        if error.kind() == std::io::ErrorKind::PermissionDenied {
+            let text = format!("{}: only the server's own user may use it (sudo?)", path.display());
+            return CliError::Usage(text);
+        }
+        let nobody = [std::io::ErrorKind::NotFound, std::io::ErrorKind::ConnectionRefused];
+        match path.parent().filter(|_| nobody.contains(&error.kind())) {
+            Some(folder) => CliError::NotRunning(folder.to_owned()),
+            None => self.silent(&error.to_string()),
+        }
+    }
+
+    /// Builds the error for a request that the server rejected. If the user needs to log in again,
+    /// the error message explains how.
+    fn refused(&self, status: StatusCode, bytes: &[u8]) -> CliError {
+        let body: Value = serde_json::from_slice(bytes).unwrap_or_else(|_| json!({}));
+        // An error response without a `message` field comes from some other program, such as a
+        // reverse proxy.
+        let foreign = || {
+            let hint = if status.is_redirection() { ": does it need https://?" } else { "" };
+            format!("{} answers {status}{hint}", self.place.name())
+        };
+        let mut message = body["message"].as_str().map_or_else(foreign, str::to_owned);
+        let is_login = message.starts_with("wrong");
+        if let Place::Tcp { remote, token, .. } = &self.place
+            && status == StatusCode::UNAUTHORIZED
+        {
+            message = match token {
+                None if is_login => format!(
+                    "{message}. The first password of `admin` is in the file admin.password in \
+                     the server's data folder. To get a new one, run `tern user reset-password \
+                     admin` on the server's host"
+                ),
+                Some(token) if std::env::var("TERN_TOKEN").is_ok_and(|own| own == *token) => {
+                    "the server does not know the token in TERN_TOKEN, or it has expired: make \
+                     another (tern api-key add NAME)"
+                        .to_owned()
+                }
+                Some(_) => format!("the login has ended: tern login {remote}"),
+                None => format!("log in first: tern login {remote}"),
+            };
+        }
+        CliError::Refused { status: status.as_u16(), message }
+    }
+}
+
+/// Builds the error for a TLS failure. If the failure concerns certificate authorities, the message
+/// also says which CAs are currently trusted and how to specify a different CA file.
+fn distrusted(remote: &Remote, ca_file: Option<&str>, mut why: String) -> CliError {
+    if why.contains("CA file") || ca_file.is_some_and(|file| why.starts_with(file)) {
+        let trusted = ca_file.unwrap_or("the system's authorities");
+        why.push_str(&format!(
+            " (trusted now: {trusted}; change it with --ca FILE or TERN_CA_FILE)"
+        ));
+    }
+    CliError::Tls { place: remote.to_string(), why }
+}
+
+async fn exchange<S>(
+    stream: S,
+    request: Request<Full<Bytes>>,
+) -> Result<Response<Incoming>, hyper::Error>
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    sender.send_request(request).await
+}
+
+/// Adds `"stale": true` to a JSON response, and warns on standard error that the data might be out
+/// of date.
+fn mark_stale(answer: &mut Value) {
+    if let Value::Object(fields) = answer {
+        fields.insert("stale".to_owned(), json!(true));
+    }
+    eprintln!(
+        "note: no quorum: this is what the node itself knows, and it may be out of date; see `tern \
+         cluster status`"
+    );
+}
+
+/// Escapes all characters of a URL path segment except letters, digits and `-_.~`.
+pub fn part(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'~') {
+            escaped.push(char::from(byte));
+        } else {
+            escaped.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    escaped
+}
+
+/// Builds a URL query string from name-value pairs, skipping pairs whose value is `None`.
+pub fn query(pairs: &[(&str, Option<String>)]) -> String {
+    let given = pairs.iter().filter_map(|(name, value)| Some((*name, value.as_ref()?)));
+    let pairs: Vec<_> = given.map(|(name, value)| format!("{name}={}", part(value))).collect();
+    if pairs.is_empty() { String::new() } else { format!("?{}", pairs.join("&")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_and_queries_are_escaped() {
+        assert_eq!(part("room 5/ä"), "room%205%2F%C3%A4");
+        let pairs = [("a", Some("1".to_owned())), ("b", None), ("c", Some("x y".to_owned()))];
+        assert_eq!(query(&pairs), "?a=1&c=x%20y");
+    }
+}

@@ -1,0 +1,517 @@
+//! Runs simulated gateways and devices on real UDP sockets and a real clock, for `tern demo` and
+//! the integration tests. The crate `radio` contains the state machines of the gateways and
+//! devices.
+//!
+//! One thread runs all simulated gateways and devices, and simulates the radio links between them.
+//! The simulated gateways receive an uplink at the end of its transmission. The simulated devices
+//! receive a downlink at the beginning of its transmission. The caller controls the simulation
+//! through a [`Field`] handle, for example to make a device join the network or send an uplink. The
+//! caller receives a [`FieldEvent`] for everything that happens in the simulation. A device that
+//! runs on another LoRaWAN stack can also use the simulated gateways. To connect an external
+//! device, pass its uplinks to [`Field::transmit`]. To receive that device's downlinks, watch for
+//! [`FieldEvent::Radiated`] events, which report the gateways' transmissions.
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use bytes::Bytes;
+use clock::{Duration, Instant};
+use gateway::semtech::{Downward, Upward, parse_downward, parse_upward};
+use lorawan::{DevEui, GatewayEui, TxStatus};
+use radio::{
+    AppUplink, Device, DeviceConfig, DeviceEffect, Forwarder, ForwarderConfig, ForwarderEffect,
+    OnAir, SendError, Signal, Socket,
+};
+use runtime::SystemClock;
+use tokio::net::UdpSocket;
+use tokio::sync::mpsc;
+
+/// Capacity of the simulation thread's request queue, and also of its datagram queue.
+const QUEUE_MAX: usize = 1_024;
+/// Maximum size of a UDP datagram, in bytes.
+const DATAGRAM_MAX: usize = 65_535;
+/// Maximum time that the simulation thread sleeps when no work is scheduled.
+const IDLE: Duration = Duration::from_secs(1);
+/// The signal strength reported for all downlinks, and for uplinks that the caller injects with
+/// `Field::transmit`.
+const NEAR: Signal = Signal { rssi_dbm: -57, snr_ddb: 95 };
+
+/// A simulated device and its signal strength at each gateway.
+#[derive(Clone, Debug)]
+pub struct FieldDevice {
+    /// The configuration of the device.
+    pub config: DeviceConfig,
+    /// The device's signal strength at each gateway, in the order of [`FieldConfig::gateways`].
+    /// `None` means that the gateway cannot hear the device.
+    pub signals: Vec<Option<Signal>>,
+}
+
+/// Configuration for the simulated gateways and devices, including the addresses of the network
+/// servers.
+#[derive(Clone, Debug)]
+pub struct FieldConfig {
+    /// UDP addresses of the servers. The first gateway sends to the first server, the second
+    /// gateway to the second, and so on. If there are fewer servers than gateways, the assignment
+    /// wraps around to the first server.
+    pub servers: Vec<SocketAddr>,
+    /// The configurations of the gateways.
+    pub gateways: Vec<ForwarderConfig>,
+    /// The configurations of the devices.
+    pub devices: Vec<FieldDevice>,
+}
+
+/// An event reported by a simulated gateway or device.
+#[derive(Clone, Debug)]
+pub enum FieldEvent {
+    /// A simulated device has produced an effect, such as transmitting a frame.
+    Device {
+        /// DevEUI of the device.
+        dev_eui: DevEui,
+        /// What the simulated device did, such as transmitting a frame.
+        effect: DeviceEffect,
+    },
+    /// The caller asked a simulated device to activate or to send an uplink, but the device cannot
+    /// do so at the moment.
+    Refused {
+        /// DevEUI of the device.
+        dev_eui: DevEui,
+        /// The reason why the device cannot carry out the request.
+        why: SendError,
+    },
+    /// A gateway has started to transmit a downlink.
+    Radiated {
+        /// EUI of the gateway.
+        gateway: GatewayEui,
+        /// The downlink that the gateway transmits.
+        frame: OnAir,
+    },
+    /// A gateway has accepted or refused a downlink.
+    Decided {
+        /// EUI of the gateway.
+        gateway: GatewayEui,
+        /// The status that the gateway reports to the server.
+        status: TxStatus,
+    },
+    /// The server has acknowledged an uplink that a gateway forwarded.
+    Accepted {
+        /// EUI of the gateway.
+        gateway: GatewayEui,
+        /// The PHYPayload of the uplink.
+        frame: Bytes,
+    },
+    /// A gateway has silently dropped a datagram from the server.
+    Dropped {
+        /// EUI of the gateway.
+        gateway: GatewayEui,
+        /// The reason why the gateway dropped the datagram.
+        why: &'static str,
+    },
+}
+
+enum Order {
+    Join(DevEui),
+    Send(DevEui, AppUplink),
+    Transmit(OnAir),
+    Point(usize, SocketAddr),
+}
+
+struct Datagram {
+    gateway: usize,
+    socket: Socket,
+    bytes: Vec<u8>,
+}
+
+/// The reason why the simulation thread did not accept a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FieldError {
+    /// The simulation's request queue is full.
+    #[error("{QUEUE_MAX} orders wait already")]
+    Full,
+    /// The simulation thread has exited.
+    #[error("the field's thread has ended")]
+    Ended,
+}
+
+/// A handle to a running simulation of gateways and devices. Dropping the handle stops the
+/// simulation.
+#[derive(Debug)]
+pub struct Field {
+    orders: Option<mpsc::Sender<Order>>,
+    thread: Option<JoinHandle<()>>,
+    clock: SystemClock,
+}
+
+impl Field {
+    /// Binds two loopback sockets for each gateway, and starts the gateways.
+    ///
+    /// * `report`: a callback that is called on the simulation thread for each event. The callback
+    ///   must not block.
+    /// * Errors: a socket cannot be bound, or the thread cannot be started.
+    pub fn start(
+        config: FieldConfig,
+        report: impl FnMut(FieldEvent) + Send + 'static,
+    ) -> io::Result<Self> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let clock = SystemClock::start();
+        let (orders, ordered) = mpsc::channel(QUEUE_MAX);
+        let for_thread = clock.clone();
+        let (opened, open) = std::sync::mpsc::sync_channel(1);
+        let thread = std::thread::Builder::new().name("field".into()).spawn(move || {
+            runtime.block_on(async move {
+                match Ground::open(config, for_thread, Box::new(report)).await {
+                    Ok((ground, datagrams)) => {
+                        let _ = opened.send(Ok(()));
+                        ground.run(ordered, datagrams).await;
+                    }
+                    Err(error) => {
+                        let _ = opened.send(Err(error));
+                    }
+                }
+            });
+        })?;
+        open.recv().map_err(|_| io::Error::other("the field's thread has ended"))??;
+        Ok(Self { orders: Some(orders), thread: Some(thread), clock })
+    }
+
+    /// Tells a device to activate over the air.
+    ///
+    /// * Errors: [`FieldError`]. If the device cannot activate now, the simulation reports
+    ///   [`FieldEvent::Refused`].
+    pub fn join(&self, dev_eui: DevEui) -> Result<(), FieldError> {
+        self.order(Order::Join(dev_eui))
+    }
+
+    /// Tells a device to send an uplink.
+    ///
+    /// * Errors: the same as for [`Self::join`].
+    pub fn send(&self, dev_eui: DevEui, uplink: AppUplink) -> Result<(), FieldError> {
+        self.order(Order::Send(dev_eui, uplink))
+    }
+
+    /// Transmits an uplink on behalf of a device that runs on another LoRaWAN stack. Every
+    /// simulated gateway receives the frame as soon as the frame's airtime has elapsed.
+    ///
+    /// * Errors: the same as for [`Self::join`].
+    pub fn transmit(&self, frame: OnAir) -> Result<(), FieldError> {
+        self.order(Order::Transmit(frame))
+    }
+
+    /// Redirects a simulated gateway to another server. The gateway immediately sends a PULL_DATA,
+    /// so that the new server can send downlinks.
+    ///
+    /// * `gateway`: the index of the gateway in [`FieldConfig::gateways`].
+    /// * Errors: the same as for [`Self::join`].
+    pub fn point(&self, gateway: usize, server: SocketAddr) -> Result<(), FieldError> {
+        self.order(Order::Point(gateway, server))
+    }
+
+    /// Returns the current time on the simulation's clock.
+    pub fn now(&self) -> Instant {
+        self.clock.now().instant
+    }
+
+    fn order(&self, order: Order) -> Result<(), FieldError> {
+        let orders = self.orders.as_ref().ok_or(FieldError::Ended)?;
+        orders.try_send(order).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => FieldError::Full,
+            mpsc::error::TrySendError::Closed(_) => FieldError::Ended,
+        })
+    }
+}
+
+impl Drop for Field {
+    fn drop(&mut self) {
+        self.orders = None;
+        if let Some(thread) = self.thread.take() {
+            // `join` returns an error only if the thread panicked. Ignore the error, because the
+            // panic message has already been printed.
+            let _ = thread.join();
+        }
+    }
+}
+
+struct Gateway {
+    forwarder: Forwarder,
+    up: Arc<UdpSocket>,
+    down: Arc<UdpSocket>,
+    /// The token and the frames of the gateway's most recent PUSH_DATA.
+    pushed: Option<(u16, Vec<Bytes>)>,
+}
+
+impl Gateway {
+    fn push(&mut self, bytes: &[u8]) {
+        if let Ok(Upward::PushData(head, data)) = parse_upward(bytes)
+            && !data.rxpks.is_empty()
+        {
+            let frames = data.rxpks.into_iter().map(|rxpk| rxpk.phy_payload).collect();
+            self.pushed = Some((head.token, frames));
+        }
+        // A datagram is lost if the socket's buffer is full or the server is down, as with a real
+        // gateway.
+        let _ = self.up.try_send(bytes);
+    }
+
+    /// Checks whether a datagram is the server's PUSH_ACK for this gateway's latest PUSH_DATA. If
+    /// so, returns the frames that the PUSH_DATA contained.
+    fn accepted(&mut self, bytes: &[u8]) -> Vec<Bytes> {
+        let Ok(Downward::PushAck { token }) = parse_downward(bytes) else { return Vec::new() };
+        let pushed = self.pushed.take_if(|(pushed, _)| *pushed == token);
+        pushed.map(|(_, frames)| frames).unwrap_or_default()
+    }
+
+    async fn point(&mut self, now: Instant, server: SocketAddr) {
+        for socket in [&self.up, &self.down] {
+            // Ignore a failure to connect: the gateway's datagrams are lost, but the simulation
+            // keeps running.
+            let _ = socket.connect(server).await;
+        }
+        self.forwarder.start(now);
+    }
+}
+
+/// A frame that is currently being transmitted. The gateways receive the frame as soon as its
+/// airtime has elapsed.
+struct Flying {
+    frame: OnAir,
+    /// Index of the simulated device that sends the frame, or `None` if the caller injected the
+    /// frame with `Field::transmit`.
+    from: Option<usize>,
+}
+
+struct Ground {
+    clock: SystemClock,
+    gateways: Vec<Gateway>,
+    devices: Vec<(Device, Vec<Option<Signal>>)>,
+    flying: Vec<Flying>,
+    /// Downlinks that the gateways have just started to transmit.
+    begun: VecDeque<OnAir>,
+    report: Box<dyn FnMut(FieldEvent) + Send>,
+}
+
+impl Ground {
+    async fn open(
+        config: FieldConfig,
+        clock: SystemClock,
+        report: Box<dyn FnMut(FieldEvent) + Send>,
+    ) -> io::Result<(Self, mpsc::Receiver<Datagram>)> {
+        let (arrive, datagrams) = mpsc::channel(QUEUE_MAX);
+        let mut gateways = Vec::new();
+        let servers = config.servers.iter().cycle();
+        for ((gateway, settings), server) in config.gateways.into_iter().enumerate().zip(servers) {
+            let up = socket(*server).await?;
+            let down = socket(*server).await?;
+            for (socket, udp) in [(Socket::Up, &up), (Socket::Down, &down)] {
+                tokio::spawn(receive(gateway, socket, Arc::clone(udp), arrive.clone()));
+            }
+            gateways.push(Gateway { forwarder: Forwarder::new(settings), up, down, pushed: None });
+        }
+        let devices = config.devices.into_iter();
+        let devices = devices.map(|one| (Device::new(one.config), one.signals)).collect();
+        let (flying, begun) = (Vec::new(), VecDeque::new());
+        Ok((Self { clock, gateways, devices, flying, begun, report }, datagrams))
+    }
+
+    async fn run(
+        mut self,
+        mut orders: mpsc::Receiver<Order>,
+        mut datagrams: mpsc::Receiver<Datagram>,
+    ) {
+        let now = self.now();
+        for gateway in &mut self.gateways {
+            gateway.forwarder.start(now);
+        }
+        loop {
+            self.settle();
+            let due = self.due();
+            tokio::select! {
+                biased;
+                datagram = datagrams.recv() => {
+                    if let Some(Datagram { gateway, socket, bytes }) = datagram {
+                        self.receive(gateway, socket, &bytes);
+                    }
+                }
+                order = orders.recv() => match order {
+                    Some(Order::Point(gateway, server)) => {
+                        let now = self.now();
+                        if let Some(gateway) = self.gateways.get_mut(gateway) {
+                            gateway.point(now, server).await;
+                        }
+                    }
+                    Some(order) => self.obey(order),
+                    None => return,
+                },
+                () = self.clock.sleep_until(due) => {}
+            }
+        }
+    }
+
+    fn now(&self) -> Instant {
+        self.clock.now().instant
+    }
+
+    fn receive(&mut self, number: usize, socket: Socket, bytes: &[u8]) {
+        let now = self.now();
+        let gateway = &mut self.gateways[number];
+        gateway.forwarder.handle_datagram(now, socket, bytes);
+        for frame in gateway.accepted(bytes) {
+            (self.report)(FieldEvent::Accepted { gateway: gateway.forwarder.gateway(), frame });
+        }
+    }
+
+    fn obey(&mut self, order: Order) {
+        let now = self.now();
+        let (dev_eui, uplink) = match order {
+            Order::Point(..) => return,
+            Order::Transmit(frame) => return self.flying.push(Flying { frame, from: None }),
+            Order::Join(dev_eui) => (dev_eui, None),
+            Order::Send(dev_eui, uplink) => (dev_eui, Some(uplink)),
+        };
+        let mut devices = self.devices.iter_mut().map(|(device, _)| device);
+        let Some(device) = devices.find(|device| device.dev_eui() == dev_eui) else { return };
+        let done = match uplink {
+            Some(uplink) => device.send(now, uplink),
+            None => device.join(now),
+        };
+        if let Err(why) = done {
+            (self.report)(FieldEvent::Refused { dev_eui, why });
+        }
+    }
+
+    /// Performs all simulation work that is due. Downlinks are delivered before the devices' timers
+    /// fire, because a timer can close a receive window.
+    fn settle(&mut self) {
+        loop {
+            let now = self.now();
+            self.land(now);
+            let mut quiet = true;
+            for number in 0..self.gateways.len() {
+                let forwarder = &mut self.gateways[number].forwarder;
+                if forwarder.poll_timeout(now).is_some_and(|(at, _)| at <= now) {
+                    forwarder.handle_timeout(now);
+                }
+                quiet &= !self.drain_gateway(number);
+            }
+            while let Some(frame) = self.begun.pop_front() {
+                for (device, _) in &mut self.devices {
+                    // A device ignores frames for other devices, and frames outside its receive
+                    // windows.
+                    let _ = device.handle_frame(&frame, NEAR);
+                }
+            }
+            for number in 0..self.devices.len() {
+                let device = &mut self.devices[number].0;
+                if device.poll_timeout().is_some_and(|(at, _)| at <= now) {
+                    device.handle_timeout(now);
+                }
+                quiet &= !self.drain_device(number);
+            }
+            if quiet {
+                return;
+            }
+        }
+    }
+
+    /// Delivers each fully transmitted frame to the gateways.
+    fn land(&mut self, now: Instant) {
+        let mut number = 0;
+        while let Some(flying) = self.flying.get(number) {
+            if flying.frame.ends_at() > now {
+                number += 1;
+                continue;
+            }
+            let Flying { frame, from } = self.flying.swap_remove(number);
+            for (position, gateway) in self.gateways.iter_mut().enumerate() {
+                let signal = match from {
+                    Some(device) => self.devices[device].1.get(position).copied().flatten(),
+                    None => Some(NEAR),
+                };
+                if let Some(signal) = signal {
+                    gateway.forwarder.handle_frame(now, &frame, signal);
+                }
+            }
+        }
+    }
+
+    fn drain_gateway(&mut self, number: usize) -> bool {
+        let sender = &mut self.gateways[number];
+        let gateway = sender.forwarder.gateway();
+        let mut any = false;
+        while let Some(effect) = sender.forwarder.poll_effect() {
+            any = true;
+            match effect {
+                ForwarderEffect::Send { socket: Socket::Up, bytes } => sender.push(&bytes),
+                ForwarderEffect::Send { socket: Socket::Down, bytes } => {
+                    let _ = sender.down.try_send(&bytes);
+                }
+                ForwarderEffect::Radiate(frame) => {
+                    (self.report)(FieldEvent::Radiated { gateway, frame: frame.clone() });
+                    self.begun.push_back(frame);
+                }
+                ForwarderEffect::Decided { status, .. } => {
+                    (self.report)(FieldEvent::Decided { gateway, status });
+                }
+                ForwarderEffect::Dropped { why } => {
+                    (self.report)(FieldEvent::Dropped { gateway, why });
+                }
+            }
+        }
+        any
+    }
+
+    fn drain_device(&mut self, number: usize) -> bool {
+        let (device, _) = &mut self.devices[number];
+        let dev_eui = device.dev_eui();
+        let mut any = false;
+        while let Some(effect) = device.poll_effect() {
+            any = true;
+            if let DeviceEffect::Transmit { frame, .. } = &effect {
+                self.flying.push(Flying { frame: frame.clone(), from: Some(number) });
+            }
+            (self.report)(FieldEvent::Device { dev_eui, effect });
+        }
+        any
+    }
+
+    fn due(&self) -> Instant {
+        let now = self.now();
+        let gateways =
+            self.gateways.iter().filter_map(|gateway| gateway.forwarder.poll_timeout(now));
+        let devices = self.devices.iter().filter_map(|(device, _)| device.poll_timeout());
+        let flying = self.flying.iter().map(|flying| flying.frame.ends_at());
+        let due = gateways.chain(devices).map(|(at, _)| at).chain(flying).min();
+        due.unwrap_or(now + IDLE)
+    }
+}
+
+async fn socket(server: SocketAddr) -> io::Result<Arc<UdpSocket>> {
+    let socket = UdpSocket::bind(("127.0.0.1", 0)).await?;
+    socket.connect(server).await?;
+    // Until tokio has seen that a new socket is writable, `try_send` fails with `WouldBlock`. Wait
+    // until the socket is writable, or the first datagram would be lost.
+    socket.writable().await?;
+    Ok(Arc::new(socket))
+}
+
+async fn receive(
+    gateway: usize,
+    socket: Socket,
+    udp: Arc<UdpSocket>,
+    arrive: mpsc::Sender<Datagram>,
+) {
+    let mut buffer = vec![0; DATAGRAM_MAX];
+    loop {
+        match udp.recv(&mut buffer).await {
+            Ok(length) => {
+                let bytes = buffer[..length].to_vec();
+                if arrive.send(Datagram { gateway, socket, bytes }).await.is_err() {
+                    return;
+                }
+            }
+            // No server is currently listening at this gateway's target address.
+            Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
+        }
+    }
+}

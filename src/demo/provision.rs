@@ -1,0 +1,189 @@
+//! Registers the demo's gateways, devices, application and MQTT account through one node's HTTP
+//! API.
+
+use clock::Instant;
+use lorawan::{DevEui, GatewayEui, JoinEui, Key, Region};
+use node::api::wire::{Application, Device, DeviceKeys, DeviceProfile, Gateway, MqttUser};
+use radio::{DeviceConfig, Signal};
+use runtime::world::draw;
+use serde_json::{Value, json};
+
+use super::DemoError;
+use super::processes::Admin;
+use crate::fleet::FieldDevice;
+
+/// EUIs and names of the simulated gateways. In a multi-node demo, each node is assigned one
+/// gateway. A single-node demo uses only the first two gateways.
+pub(super) const GATEWAYS: [(u64, &str); 5] = [
+    (0x0016_C001_F153_A14C, "roof"),
+    (0x0016_C001_F153_A14D, "cellar"),
+    (0x0016_C001_F153_A14E, "garage"),
+    (0x0016_C001_F153_A14F, "tower"),
+    (0x0016_C001_F153_A150, "barn"),
+];
+/// The DevEUI of the first device. The other devices have consecutive DevEUIs.
+const FIRST_DEVICE: u64 = 0x70B3_D57E_D000_0001;
+/// Name of the tenant that every new cluster has.
+const TENANT: &str = "tern";
+
+/// A simulated device and its current state in the demo.
+pub(super) struct Actor {
+    /// DevEUI of the device.
+    pub(super) dev_eui: DevEui,
+    /// Name of the device.
+    pub(super) name: String,
+    /// The physical quantity that the device measures.
+    pub(super) quantity: Quantity,
+    /// Whether the device has completed over-the-air activation.
+    pub(super) joined: bool,
+    /// Number of uplinks that the device has sent.
+    pub(super) uplinks: u32,
+    /// The scheduled time of the device's next join-request or uplink.
+    pub(super) next: Instant,
+}
+
+/// The physical quantity that a simulated sensor measures.
+#[derive(Clone, Copy)]
+pub(super) enum Quantity {
+    Temperature,
+    Door,
+    Meter,
+    Moisture,
+}
+
+impl Quantity {
+    const ALL: [(Self, &'static str); 4] = [
+        (Self::Temperature, "room-temp"),
+        (Self::Door, "front-door"),
+        (Self::Meter, "water-meter"),
+        (Self::Moisture, "soil"),
+    ];
+
+    /// Returns the simulated sensor reading with the given sequence number. The sensor's value
+    /// changes slightly from one reading to the next.
+    pub(super) fn reading(self, number: u32) -> String {
+        match self {
+            Self::Temperature => format!("{}.{} C", 20 + number % 3, number * 7 % 10),
+            Self::Door if number.is_multiple_of(2) => "closed".to_owned(),
+            Self::Door => "open".to_owned(),
+            Self::Meter => format!("{:.3} m3", 118.25 + f64::from(number) * 0.012),
+            Self::Moisture => format!("{} %", 41 - number % 9),
+        }
+    }
+}
+
+/// Everything that the demo has registered: an application, an MQTT account, devices and gateways.
+pub(super) struct Cast {
+    /// Id of the application.
+    pub(super) application: String,
+    /// Password of the MQTT account `demo`.
+    pub(super) password: String,
+    /// The simulated devices and their current state.
+    pub(super) actors: Vec<Actor>,
+    /// The configuration of the simulated devices.
+    pub(super) devices: Vec<FieldDevice>,
+    /// EUIs of the simulated gateways.
+    pub(super) gateways: Vec<GatewayEui>,
+}
+
+/// Registers everything that the demo needs: an application, a device profile, gateways, devices
+/// and an MQTT account.
+///
+/// * `nodes`: the number of nodes in the cluster.
+/// * Errors: the node rejects an API call.
+pub(super) fn provision(
+    node: &Admin,
+    nodes: usize,
+    region: &'static Region,
+    count: u8,
+) -> Result<Cast, DemoError> {
+    let tenant_id = TENANT.to_owned();
+    let one = Application { name: "demo".to_owned(), tenant_id, ..Application::default() };
+    let application = id(&node.post("/api/applications", &json!({"application": one}))?);
+    let channels = region.is_fixed_plan().then(|| (8..16).chain([65]).collect::<Vec<u8>>());
+    let profile = DeviceProfile {
+        name: "demo sensor".to_owned(),
+        tenant_id: TENANT.to_owned(),
+        region: region.name.to_owned(),
+        supports_otaa: true,
+        channels: if channels.is_some() { "8-15+65".to_owned() } else { String::new() },
+        ..DeviceProfile::default()
+    };
+    let profile = id(&node.post("/api/device-profiles", &json!({"deviceProfile": profile}))?);
+    let mut gateways = Vec::new();
+    for (eui, name) in GATEWAYS.into_iter().take(nodes.max(2)) {
+        let one = Gateway {
+            gateway_id: format!("{eui:016x}"),
+            name: name.to_owned(),
+            tenant_id: TENANT.to_owned(),
+            ..Gateway::default()
+        };
+        node.post("/api/gateways", &json!({"gateway": one}))?;
+        gateways.push(GatewayEui::from_be_bytes(eui.to_be_bytes()));
+    }
+    let user =
+        MqttUser { name: "demo".into(), all: true, can_publish: true, ..MqttUser::default() };
+    let account = node.post("/api/v1/mqtt-users", &json!({"mqttUser": user}))?;
+    let password = account["password"].as_str().unwrap_or_default().to_owned();
+    let (mut actors, mut devices) = (Vec::new(), Vec::new());
+    for number in 0..count {
+        let (actor, mut config) = register(node, region, number, &application, &profile)?;
+        config.channels.clone_from(&channels);
+        actors.push(actor);
+        devices.push(FieldDevice { config, signals: signals(number, nodes, gateways.len()) });
+    }
+    Ok(Cast { application, password, actors, devices, gateways })
+}
+
+fn id(answer: &Value) -> String {
+    answer["id"].as_str().unwrap_or_default().to_owned()
+}
+
+fn register(
+    node: &Admin,
+    region: &'static Region,
+    number: u8,
+    application: &str,
+    profile: &str,
+) -> Result<(Actor, DeviceConfig), DemoError> {
+    let eui = FIRST_DEVICE + u64::from(number);
+    let dev_eui = DevEui::from_be_bytes(eui.to_be_bytes());
+    let (quantity, name) = Quantity::ALL[usize::from(number) % Quantity::ALL.len()];
+    let name = format!("{name}-{}", usize::from(number) / Quantity::ALL.len() + 1);
+    let key = draw().first_chunk::<16>().copied().unwrap_or_default();
+    let device = Device {
+        dev_eui: dev_eui.to_string(),
+        name: name.clone(),
+        application_id: application.to_owned(),
+        device_profile_id: profile.to_owned(),
+        ..Device::default()
+    };
+    node.post("/api/devices", &json!({"device": device}))?;
+    let nwk_key = key.iter().map(|byte| format!("{byte:02x}")).collect();
+    let keys = DeviceKeys { dev_eui: dev_eui.to_string(), nwk_key, ..DeviceKeys::default() };
+    node.post(&format!("/api/devices/{dev_eui}/keys"), &json!({"deviceKeys": keys}))?;
+    let join_eui = JoinEui::from_be_bytes([0; 8]);
+    let seed = draw();
+    let mut config = DeviceConfig::otaa(region, dev_eui, join_eui, Key::from_bytes(key), seed);
+    config.data_rate = if region.is_fixed_plan() { 3 } else { 5 };
+    let next = Instant::ZERO;
+    Ok((Actor { dev_eui, name, quantity, joined: false, uplinks: 0, next }, config))
+}
+
+/// Returns the strength of a device's radio signal at each gateway. A single-node demo has two
+/// gateways: the first is in range of every device, and the second is in range of half of the
+/// devices. In a multi-node demo, each device is in range of at least two gateways, which are
+/// assigned to different nodes. The signal strength varies slightly from device to device.
+fn signals(number: u8, nodes: usize, gateways: usize) -> Vec<Option<Signal>> {
+    let step = i16::from(number % 8);
+    let near = Signal { rssi_dbm: -71 - 4 * step, snr_ddb: 95 - 10 * step };
+    let far = Signal { rssi_dbm: -98 - 2 * step, snr_ddb: 20 - 5 * step };
+    let signal = |gateway: usize| match (gateway + usize::from(number)) % 3 {
+        _ if nodes == 1 && gateway == 0 => Some(near),
+        _ if nodes == 1 => number.is_multiple_of(2).then_some(far),
+        0 => Some(near),
+        2 if nodes > 2 => None,
+        _ => Some(far),
+    };
+    (0..gateways).map(signal).collect()
+}

@@ -1,0 +1,445 @@
+//! Runs `tern demo --split`. Three nodes run in this process, and a network partition temporarily
+//! isolates one of them. The isolated node continues to receive uplinks from its gateway. During
+//! the partition, the demo prints how each node handles each frame. The two connected nodes appear
+//! in the left column, and the isolated node in the right column.
+
+mod nodes;
+mod stats;
+
+use std::future::Future;
+
+use clock::{Duration, Instant};
+use lorawan::{DevAddr, DevEui, Frame, GatewayEui, Region};
+use mqtt::{ClientConfig, Version};
+use node::api::wire::{WatchLevel, WatchLine};
+use radio::{AppUplink, DeviceEffect, ForwarderConfig, GlobalConf, Sent, Signal};
+use runtime::SystemClock;
+use serde_json::json;
+use tokio::sync::mpsc;
+
+use self::nodes::{Cluster, NODES};
+use self::stats::Ledger;
+use super::main_loop::STEP;
+use super::mqtt_client::Link;
+use super::output::{Event, Side, Voice, time_of_day};
+use super::provision::{Actor, Cast, provision};
+use super::{DemoArgs, DemoError};
+use crate::fleet::{Field, FieldConfig, FieldEvent};
+
+/// Index of the node that the partition isolates.
+const ALONE: usize = 2;
+/// Duration of the network partition.
+const CUT: Duration = Duration::from_secs(20);
+/// Number of acknowledged uplinks that each device should have before the network partition begins.
+/// The cluster reserves a device's downlink frame counters for a node after the node's gateways
+/// have heard eight uplinks from the device. Every acknowledgement consumes a downlink frame
+/// counter, and an isolated node can only use counters that were reserved for it in advance.
+const ACKNOWLEDGEMENTS: usize = 10;
+/// Maximum duration of the warm-up phase that precedes the network partition.
+const WARM_MAX: Duration = Duration::from_secs(40);
+/// How long the devices keep sending uplinks after the network partition has healed.
+const AFTER: Duration = Duration::from_secs(5);
+/// Maximum time that the demo waits for outstanding uplink events before it exits.
+const LAST_WORDS: Duration = Duration::from_secs(20);
+/// How often the demo prints the uplink count during the warm-up phase.
+const COUNT_EVERY: Duration = Duration::from_secs(3);
+/// Interval between a device's uplinks before the network partition begins. The interval leaves
+/// enough time for an acknowledgement in RX1, which arrives just over one second after the uplink.
+const PACE_BEFORE: Duration = Duration::from_millis(1_500);
+/// Interval between a device's uplinks during and after the network partition.
+const PACE: Duration = Duration::from_millis(3_500);
+/// Capacity of each of the demo's two event channels. One carries simulated radio events, and the
+/// other carries the nodes' `tern watch` messages.
+const QUEUE_MAX: usize = 4_096;
+
+/// The stages of the network partition demo.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// Warm-up: the devices activate and receive their first acknowledgements.
+    Warm { until: Instant },
+    /// A network partition isolates one node.
+    Cut { until: Instant },
+    /// The network partition has healed.
+    Joined { until: Instant },
+    /// The devices have stopped sending new uplinks, and the demo waits for outstanding events.
+    Closing { until: Instant },
+}
+
+struct Play {
+    clock: SystemClock,
+    cluster: Cluster,
+    field: Field,
+    gateways: Vec<GatewayEui>,
+    actors: Vec<Actor>,
+    /// Maps each DevAddr to the DevEUI of the device that uses it.
+    addresses: Vec<(DevAddr, DevEui)>,
+    link: Link,
+    voice: Voice,
+    ledger: Ledger,
+    stage: Stage,
+    /// The time at which the next progress line is printed during the warm-up phase.
+    count_at: Instant,
+}
+
+/// Runs the network partition demo. If the user interrupts the demo, the partition heals
+/// immediately, and the final statistics are reported as usual.
+///
+/// * Errors: an uplink was lost or delivered twice, or a downlink frame counter was reused.
+pub(super) async fn run(args: &DemoArgs, voice: Voice) -> Result<(), DemoError> {
+    let region = Region::from_name(&args.region)?;
+    explain(voice)?;
+    let mut interrupted = Box::pin(super::main_loop::interrupted());
+    let cluster = tokio::select! {
+        cluster = Cluster::start(region.name) => cluster?,
+        () = &mut interrupted => return Ok(()),
+    };
+    let mut cast = provision(&cluster.all[0].admin, cluster.all.len(), region, args.devices)?;
+    for (number, device) in cast.devices.iter_mut().enumerate() {
+        device.signals = signals(number);
+    }
+    let (report, events) = mpsc::channel(QUEUE_MAX);
+    let (tell, lines) = mpsc::channel(QUEUE_MAX);
+    for (number, node) in cluster.all.iter().enumerate() {
+        node.watch(number, tell.clone());
+    }
+    let mut play = Play::open(cluster, cast, region, voice, report).await?;
+    play.run(events, lines, interrupted).await?;
+    play.close().await
+}
+
+fn explain(voice: Voice) -> Result<(), DemoError> {
+    let seconds = CUT.as_secs();
+    let text = format!(
+        "Three nodes are one server. In half a minute, node n3 loses its links to n1 and n2 for\n\
+         {seconds} seconds. Its gateway stays, so both sides go on taking readings.\n\
+         Then devices, gateways and an MQTT client count what was lost: it must be nothing.\n"
+    );
+    voice.note(&text, &json!({"note": "starting", "nodes": NODES, "seconds": seconds}))
+}
+
+/// Determines which gateways are in range of the device with the given index. Odd-numbered devices
+/// can reach only one gateway, which is connected to the isolated node. Device 4 is in range of
+/// gateways on both sides of the network partition.
+fn signals(number: usize) -> Vec<Option<Signal>> {
+    let near = Signal { rssi_dbm: -71, snr_ddb: 95 };
+    let hears = |gateway: usize| match number {
+        4 => gateway > 0,
+        _ if number % 2 == 1 => gateway == ALONE,
+        _ => gateway == number / 2 % 2,
+    };
+    (0..usize::from(NODES)).map(|gateway| hears(gateway).then_some(near)).collect()
+}
+
+/// Returns whether the device is out of range of all gateways except the isolated node's gateway.
+fn is_alone(number: usize) -> bool {
+    let signals = signals(number);
+    signals.iter().enumerate().all(|(gateway, signal)| signal.is_some() == (gateway == ALONE))
+}
+
+impl Play {
+    async fn open(
+        cluster: Cluster,
+        cast: Cast,
+        region: &'static Region,
+        voice: Voice,
+        report: mpsc::Sender<FieldEvent>,
+    ) -> Result<Self, DemoError> {
+        let forwarder = |(gateway, seed): (&GatewayEui, u8)| {
+            let conf = GlobalConf::mixed(region, usize::from(seed));
+            ForwarderConfig::new(*gateway, conf, [seed; 32])
+        };
+        let config = FieldConfig {
+            servers: cluster.all.iter().map(nodes::Member::udp).collect(),
+            gateways: cast.gateways.iter().zip(1..).map(forwarder).collect(),
+            devices: cast.devices,
+        };
+        let field = Field::start(config, move |event| drop(report.try_send(event)));
+        let field = field.map_err(|source| DemoError::Io { what: "gateways", source })?;
+        let client = ClientConfig::new(Version::V5, "tern-demo").account("demo", &cast.password);
+        let link = Link::open(cluster.all[0].ports.mqtt, client, &["application/#"]).await;
+        let link = link.map_err(|source| DemoError::Io { what: "MQTT", source })?;
+        let clock = SystemClock::start();
+        let begun = clock.now().instant;
+        let mut actors = cast.actors;
+        for (number, actor) in (0..).zip(&mut actors) {
+            actor.next = begun + PACE_BEFORE / 3 * number;
+        }
+        Ok(Self {
+            clock,
+            cluster,
+            field,
+            gateways: cast.gateways,
+            actors,
+            addresses: Vec::new(),
+            link,
+            voice,
+            ledger: Ledger::default(),
+            stage: Stage::Warm { until: begun + WARM_MAX },
+            count_at: begun,
+        })
+    }
+
+    async fn run(
+        &mut self,
+        mut events: mpsc::Receiver<FieldEvent>,
+        mut lines: mpsc::Receiver<(usize, WatchLine)>,
+        mut interrupted: impl Future<Output = ()> + Unpin,
+    ) -> Result<(), DemoError> {
+        let (mut steps, mut is_told) = (tokio::time::interval(STEP), false);
+        loop {
+            tokio::select! {
+                message = self.link.message() => match message {
+                    Some(message) => self.take(Event::read(&message).as_ref()),
+                    None => return Err(DemoError::Failed("the MQTT connection ended".into())),
+                },
+                Some((node, line)) = lines.recv() => self.show(node, &line)?,
+                Some(event) = events.recv() => self.watch(event)?,
+                error = self.cluster.failed() => return Err(error),
+                _ = steps.tick() => {
+                    let now = self.clock.now().instant;
+                    self.step(now)?;
+                    match self.stage {
+                        Stage::Closing { until } if until <= now || self.ledger.is_complete() => {
+                            return Ok(());
+                        }
+                        Stage::Closing { .. } => {}
+                        Stage::Warm { .. } | Stage::Cut { .. } | Stage::Joined { .. } => {
+                            self.act(now);
+                        }
+                    }
+                }
+                () = &mut interrupted, if !is_told => {
+                    is_told = true;
+                    let now = self.clock.now().instant;
+                    if matches!(self.stage, Stage::Cut { .. }) {
+                        self.join(now)?;
+                    }
+                    self.stage = Stage::Closing { until: now + LAST_WORDS };
+                }
+            }
+        }
+    }
+
+    /// Advances the demo to its next stage, if that stage is due.
+    fn step(&mut self, now: Instant) -> Result<(), DemoError> {
+        match self.stage {
+            Stage::Warm { until }
+                if until <= now || self.ledger.is_warm(self.actors.len(), ACKNOWLEDGEMENTS) =>
+            {
+                self.cluster.cut(Some(ALONE));
+                self.stage = Stage::Cut { until: now + CUT };
+                let seconds = CUT.as_secs();
+                let text = format!("n3 IS CUT OFF from n1 and n2 for {seconds} seconds");
+                self.note(&text, "cut off")?;
+                self.voice.heads("n1 and n2 decide:", "n3 decides:")
+            }
+            Stage::Warm { .. } if self.count_at <= now => {
+                self.count_at = now + COUNT_EVERY;
+                let (sent, time) = (self.ledger.counts().sent, time_of_day(self.clock.now().wall));
+                let devices = self.actors.iter().filter(|actor| actor.joined).count();
+                let text = format!("{time}  all together: {devices} devices, {sent} readings");
+                self.voice.text(&text)
+            }
+            Stage::Cut { until } if until <= now => self.join(now),
+            Stage::Joined { until } if until <= now => {
+                self.stage = Stage::Closing { until: now + LAST_WORDS };
+                Ok(())
+            }
+            Stage::Warm { .. }
+            | Stage::Cut { .. }
+            | Stage::Joined { .. }
+            | Stage::Closing { .. } => Ok(()),
+        }
+    }
+
+    /// Heals the network partition.
+    fn join(&mut self, now: Instant) -> Result<(), DemoError> {
+        self.cluster.cut(None);
+        self.ledger.joined(now);
+        self.stage = Stage::Joined { until: now + AFTER };
+        self.note("n3 HAS ITS LINKS AGAIN, and hands over what it has kept", "joined")
+    }
+
+    fn note(&self, text: &str, name: &str) -> Result<(), DemoError> {
+        let time = time_of_day(self.clock.now().wall);
+        self.voice
+            .note(&format!("{time}  ====  {text}  ===="), &json!({"note": name, "node": "n3"}))
+    }
+
+    /// Staggers the devices' first uplinks.
+    fn take_turns(&mut self, now: Instant) {
+        for (number, actor) in (1..).zip(&mut self.actors) {
+            actor.next = now + PACE_BEFORE / 6 * number;
+        }
+    }
+
+    /// Sends the next join-request or sensor reading for each device whose timer has expired. Until
+    /// the network partition begins, the devices send only confirmed uplinks. From then on,
+    /// confirmed and unconfirmed uplinks alternate.
+    fn act(&mut self, now: Instant) {
+        let is_warm = !matches!(self.stage, Stage::Warm { .. });
+        let pace = if is_warm { PACE } else { PACE_BEFORE };
+        let all_joined = self.actors.iter().all(|actor| actor.joined);
+        for actor in self.actors.iter_mut().filter(|actor| actor.next <= now) {
+            if !all_joined && actor.joined {
+                continue;
+            }
+            if !actor.joined {
+                // A device waits 6 s for the join-accept.
+                actor.next = now + Duration::from_secs(8);
+                let _ = self.field.join(actor.dev_eui);
+                continue;
+            }
+            actor.uplinks += 1;
+            // Schedule the next uplink relative to the previous due time, so that the devices stay
+            // staggered. A gateway cannot transmit to two devices at once.
+            actor.next = actor.next + pace;
+            let reading = actor.quantity.reading(actor.uplinks);
+            let uplink = match is_warm && actor.uplinks.is_multiple_of(2) {
+                true => AppUplink::unconfirmed(2, reading),
+                false => AppUplink::confirmed(2, reading),
+            };
+            let _ = self.field.send(actor.dev_eui, uplink);
+        }
+    }
+
+    /// Records an event from a simulated device or gateway. Prints a line if a gateway has
+    /// transmitted a downlink with the ACK bit set.
+    fn watch(&mut self, event: FieldEvent) -> Result<(), DemoError> {
+        let place = |gateway| self.gateways.iter().position(|one| *one == gateway);
+        match event {
+            FieldEvent::Accepted { gateway, frame } => {
+                if let Some(node) = place(gateway) {
+                    self.ledger.taken(node, &frame);
+                }
+            }
+            FieldEvent::Radiated { gateway, frame } => {
+                self.ledger.radiated(&frame.phy_payload);
+                if let Some(node) = place(gateway) {
+                    return self.show_answer(node, &frame.phy_payload);
+                }
+            }
+            FieldEvent::Device { dev_eui, effect } => self.follow(dev_eui, &effect),
+            FieldEvent::Refused { .. }
+            | FieldEvent::Decided { .. }
+            | FieldEvent::Dropped { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn follow(&mut self, dev_eui: DevEui, effect: &DeviceEffect) {
+        let find = |actor: &Actor| actor.dev_eui == dev_eui;
+        let Some(number) = self.actors.iter().position(find) else { return };
+        let now = self.clock.now().instant;
+        match effect {
+            DeviceEffect::Joined { dev_addr, .. } => {
+                self.addresses.push((*dev_addr, dev_eui));
+                self.actors[number].joined = true;
+                if self.actors.iter().all(|actor| actor.joined) {
+                    self.take_turns(now);
+                }
+            }
+            DeviceEffect::Transmit { sent: Sent::Data { fcnt, .. }, frame } => {
+                let cut_off = is_alone(number) && matches!(self.stage, Stage::Cut { .. });
+                self.ledger.sent(now, (dev_eui, *fcnt), &frame.phy_payload, cut_off);
+            }
+            DeviceEffect::Done { fcnt, acked: true, .. } => {
+                self.ledger.acknowledged(now, dev_eui, *fcnt);
+            }
+            DeviceEffect::Transmit { .. }
+            | DeviceEffect::Judged(_)
+            | DeviceEffect::JoinFailed
+            | DeviceEffect::Delivered(_)
+            | DeviceEffect::LinkCheck { .. }
+            | DeviceEffect::Time { .. }
+            | DeviceEffect::Done { .. } => {}
+        }
+    }
+
+    /// Prints a line when the given node's gateway transmits an acknowledgement to a device.
+    fn show_answer(&self, node: usize, frame: &[u8]) -> Result<(), DemoError> {
+        let Ok(Frame::Data(data)) = Frame::parse(frame) else { return Ok(()) };
+        let known = self.addresses.iter().rfind(|(dev_addr, _)| *dev_addr == data.dev_addr);
+        let is_it = |actor: &&Actor| known.is_some_and(|(_, dev_eui)| *dev_eui == actor.dev_eui);
+        let Some(actor) = self.actors.iter().find(is_it).filter(|_| data.fctrl.ack) else {
+            return Ok(());
+        };
+        self.say(node, &format!("{}: acknowledged", actor.name))
+    }
+
+    /// Prints a node's `tern watch` message, which says how the node handled a frame.
+    fn show(&self, node: usize, line: &WatchLine) -> Result<(), DemoError> {
+        // Do not print the node's report that a downlink was sent successfully. The report would be
+        // redundant, because `show_answer` already prints each acknowledgement sent to a device.
+        let is_sent = line.kind == "downlink" && line.level == WatchLevel::Good;
+        if is_sent || !["uplink", "downlink", "join"].contains(&line.kind.as_str()) {
+            return Ok(());
+        }
+        self.say(node, &without_payload(&line.verdict))
+    }
+
+    /// Prints a message from a node. The output has two columns: the isolated node prints on the
+    /// right, and the other nodes print on the left. Prints nothing before the partition has begun.
+    fn say(&self, node: usize, text: &str) -> Result<(), DemoError> {
+        if matches!(self.stage, Stage::Warm { .. }) {
+            return Ok(());
+        }
+        let side = if node == ALONE { Side::Right } else { Side::Left };
+        let time = time_of_day(self.clock.now().wall);
+        self.voice.side(&time, side, &self.cluster.all[node].short, text)
+    }
+
+    /// Records an MQTT uplink event in the demo's statistics.
+    fn take(&mut self, event: Option<&Event>) {
+        let Some(event) = event.filter(|event| event.kind == "up") else { return };
+        if let Ok(dev_eui) = event.text("/deviceInfo/devEui").parse() {
+            let now = self.clock.now().instant;
+            self.ledger.arrived(now, dev_eui, event.fcnt(), event.text("/deduplicationId"));
+        }
+    }
+
+    /// Prints the final statistics, and stops the nodes.
+    async fn close(self) -> Result<(), DemoError> {
+        let counts = self.ledger.counts();
+        self.voice
+            .note("\nCounted by the devices, the gateways and an MQTT client:", &counts.json())?;
+        for line in counts.table() {
+            self.voice.text(&line)?;
+        }
+        let Self { cluster, field, .. } = self;
+        drop(field);
+        cluster.stop().await;
+        if counts.sent == 0 {
+            return Err(DemoError::Failed("no device has sent a reading".into()));
+        }
+        counts.failure().map_or(Ok(()), |text| Err(DemoError::Failed(text)))
+    }
+}
+
+/// Shortens a `tern watch` message by removing the uplink's FPort and payload.
+fn without_payload(verdict: &str) -> String {
+    let Some((head, rest)) = verdict.split_once(" on port ") else { return verdict.to_owned() };
+    let end = rest.find(", ").map_or("", |at| &rest[at..]);
+    format!("{head}{end}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_device_has_a_gateway_and_one_has_gateways_on_both_sides() {
+        let heard = |number| signals(number).iter().filter(|signal| signal.is_some()).count();
+        let counts: Vec<_> = (0..6).map(heard).collect();
+        assert_eq!(counts, [1, 1, 1, 1, 2, 1]);
+        let alone: Vec<_> = (0..6).filter(|number| is_alone(*number)).collect();
+        assert_eq!(alone, [1, 3, 5]);
+    }
+
+    #[test]
+    fn lines_are_shown_without_the_payload() {
+        let kept = "soil-1: uplink 12 on port 2: 3137, kept until the log decides";
+        assert_eq!(without_payload(kept), "soil-1: uplink 12, kept until the log decides");
+        assert_eq!(without_payload("soil-1: joined as 00000001"), "soil-1: joined as 00000001");
+    }
+}

@@ -1,0 +1,319 @@
+//! Handles HTTP requests: identifies the caller, parses the request, and calls the node.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::ws::WebSocketUpgrade;
+use axum::extract::{FromRequestParts, Query, RawPathParams};
+use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
+use axum::routing::{MethodRouter, delete, get, post, put};
+use node::Secret;
+use node::api::wire::STALE_HEADER;
+use node::api::{ApiError, Credentials, Operation, Outcome};
+use serde_json::Value;
+
+use super::json::parse_body;
+use super::listener::HttpSettings;
+use super::metrics::Counts;
+use super::params::Params;
+use super::response::{error_answer, json_answer, outcome_answer, plain_error, with_type};
+use super::route::{Form, Route, Verb};
+use super::routes::{chirpstack, cluster, native};
+use super::{backup, openapi, servers, stale, stream, websocket};
+use crate::node_handle::{CallResult, NodeHandle};
+
+/// Maximum size of a request body, in bytes.
+pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
+/// Timeout for an API call to the node. If a write request times out, it is unknown whether the
+/// change was applied.
+const CALL_TIME_MAX: Duration = Duration::from_secs(30);
+/// Timeout for a long-polling request (a request with `wait`). If no event occurs before the
+/// timeout, the response is an empty page.
+const WAIT_TIME_MAX: Duration = Duration::from_secs(25);
+
+/// The listener through which a request arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The request arrived over TCP from this IP address.
+    Network(IpAddr),
+    /// The request arrived over the Unix socket in the data folder. The client runs either as the
+    /// same user as the server or as root.
+    Socket,
+}
+
+/// State that is shared by all HTTP request handlers.
+#[derive(Debug)]
+pub(super) struct App {
+    pub(super) node: NodeHandle,
+    pub(super) counts: Counts,
+    pub(super) routes: Vec<Arc<Route>>,
+    /// Path of the data folder. `/api/servers` reports the usage of the disk that holds this
+    /// folder.
+    pub(super) data: Option<PathBuf>,
+    body_time_max: Duration,
+    /// How long a WebSocket can be idle before the server sends a ping.
+    pub(super) ping_every: Duration,
+}
+
+impl App {
+    /// Creates the web layer of a node.
+    pub(super) fn new(
+        node: NodeHandle,
+        data: Option<PathBuf>,
+        settings: &HttpSettings,
+    ) -> Arc<Self> {
+        let mut routes = chirpstack::field_routes();
+        routes.extend(native::own_routes());
+        routes.extend(cluster::cluster_routes());
+        let routes = routes.into_iter().map(Arc::new).collect();
+        let HttpSettings { body_time_max, ping_every, .. } = *settings;
+        Arc::new(Self { node, counts: Counts::default(), routes, data, body_time_max, ping_every })
+    }
+
+    /// Counts a rejected request, and reports it in the node's activity feed (the live view),
+    /// subject to a rate limit. Routine errors such as `not_found` are only counted, not reported.
+    pub(super) fn refuse(&self, reason: &'static str) {
+        self.counts.refused(reason);
+        if matches!(reason, "not_found" | "already_exists" | "conflict" | "connection_broken") {
+            return;
+        }
+        if let Some(count) = self.counts.tell(reason) {
+            let node = self.node.clone();
+            let reason = reason.replace('_', " ");
+            // Send the report to the node from a separate task, so that the HTTP response is not
+            // delayed. Ignore errors: at worst, the node's activity feed misses one line.
+            tokio::spawn(async move {
+                let note = Operation::NoteRefusals { reason, count };
+                let _ = node.call(Credentials::Local, note).await;
+            });
+        }
+    }
+}
+
+/// Builds an axum router with all API routes.
+pub(super) fn router(app: &Arc<App>) -> Router {
+    let mut router = Router::new();
+    for route in &app.routes {
+        let (app, own) = (Arc::clone(app), Arc::clone(route));
+        let handler = move |request: Request<Body>| answer(app, own, request);
+        let method: MethodRouter = match route.verb {
+            Verb::Get => get(handler),
+            Verb::Post => post(handler),
+            Verb::Put => put(handler),
+            Verb::Delete => delete(handler),
+        };
+        router = router.route(route.path, method);
+    }
+    let (unknown, method) = (Arc::clone(app), Arc::clone(app));
+    router
+        .fallback(move || async move {
+            unknown.refuse("unknown_path");
+            plain_error(StatusCode::NOT_FOUND, 5, "there is no such path: see /openapi.json")
+        })
+        .method_not_allowed_fallback(move || async move {
+            method.refuse("unknown_method");
+            let text = "this path has other methods: see /openapi.json";
+            plain_error(StatusCode::METHOD_NOT_ALLOWED, 12, text)
+        })
+}
+
+async fn answer(app: Arc<App>, route: Arc<Route>, request: Request<Body>) -> Response<Body> {
+    let (begun, mut waits) = (Instant::now(), false);
+    let response = match translate(&app, &route, request).await {
+        Ok(asked) => {
+            waits = waits_from(&asked.operation).is_some();
+            execute(&app, &route, asked).await
+        }
+        Err(Refused::Api(error)) => {
+            app.refuse(error.reason());
+            error_answer(&error)
+        }
+        Err(Refused::Web(status, reason)) => {
+            app.refuse(reason);
+            plain_error(status, 8, &reason.replace('_', " "))
+        }
+    };
+    let took = (!waits).then(|| begun.elapsed());
+    app.counts.answered(route.verb.name(), route.path, response.status().as_u16(), took);
+    response
+}
+
+/// A validated request, together with the API operation that it maps to.
+pub(super) struct Asked {
+    pub(super) credentials: Credentials,
+    pub(super) operation: Operation,
+    pub(super) is_sse: bool,
+    /// The handle for upgrading the connection to a WebSocket, if the client requested an upgrade.
+    pub(super) upgrade: Option<WebSocketUpgrade>,
+}
+
+enum Refused {
+    Api(ApiError),
+    Web(StatusCode, &'static str),
+}
+
+impl From<ApiError> for Refused {
+    fn from(error: ApiError) -> Self {
+        Self::Api(error)
+    }
+}
+
+async fn translate(app: &App, route: &Route, request: Request<Body>) -> Result<Asked, Refused> {
+    let (mut parts, body) = request.into_parts();
+    let origin = parts.extensions.get::<Origin>().copied();
+    let mut credentials = credentials(&parts.headers, origin)?;
+    let mut params = Params::default();
+    let path = RawPathParams::from_request_parts(&mut parts, &()).await;
+    let path = path.map_err(|_| ApiError::invalid("path", "this is not UTF-8"))?;
+    for (name, value) in &path {
+        params.path.insert(name.to_owned(), value.to_owned());
+    }
+    let query = Query::<Vec<(String, String)>>::try_from_uri(&parts.uri);
+    let query = query.map_err(|_| ApiError::invalid("query", "this is no query"))?;
+    params.set_query(query.0)?;
+    if let Some(after) = parts.headers.get("last-event-id").and_then(|id| id.to_str().ok()) {
+        params.query.entry("after".into()).or_insert_with(|| after.to_owned());
+    }
+    if route.verb.has_body() {
+        params.body = {
+            let bytes = read_body(body, &parts.headers, app.body_time_max).await?;
+            parse_body(&bytes, BODY_BYTES_MAX)?
+        };
+    }
+    let accepts = parts.headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
+    let is_sse = accepts.is_some_and(|accept| accept.contains("text/event-stream"));
+    let operation = (route.build)(&params)?;
+    // Identify a login attempt by its IP address and ignore any bearer token, so that wrong
+    // passwords are always counted per address.
+    if let (Operation::Login { .. }, Some(Origin::Network(from))) = (&operation, origin) {
+        credentials = Credentials::Stranger(from);
+    }
+    let upgrade = match route.form == Form::Events && parts.headers.contains_key(header::UPGRADE) {
+        true => {
+            let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &()).await;
+            Some(upgrade.map_err(|_| Refused::Web(StatusCode::BAD_REQUEST, "not_a_websocket"))?)
+        }
+        false => None,
+    };
+    Ok(Asked { credentials, operation, is_sse, upgrade })
+}
+
+async fn read_body(
+    body: Body,
+    headers: &HeaderMap,
+    time_max: Duration,
+) -> Result<bytes::Bytes, Refused> {
+    let told = headers.get(header::CONTENT_LENGTH).and_then(|told| told.to_str().ok());
+    let told = told.and_then(|told| told.parse::<usize>().ok());
+    if told.is_some_and(|told| told > BODY_BYTES_MAX) {
+        return Err(Refused::Web(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large"));
+    }
+    match tokio::time::timeout(time_max, to_bytes(body, BODY_BYTES_MAX)).await {
+        Ok(Ok(bytes)) => Ok(bytes),
+        Ok(Err(_)) => Err(Refused::Web(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large")),
+        Err(_) => Err(Refused::Web(StatusCode::REQUEST_TIMEOUT, "body_too_slow")),
+    }
+}
+
+/// Extracts the credentials from a request. Bearer tokens are accepted both over TCP and over the
+/// Unix socket. A request that arrives over the Unix socket without a token is treated as coming
+/// from the local operator.
+fn credentials(headers: &HeaderMap, origin: Option<Origin>) -> Result<Credentials, ApiError> {
+    let given = headers.get(header::AUTHORIZATION);
+    let given = given.or_else(|| headers.get("grpc-metadata-authorization"));
+    let Some(given) = given else {
+        return Ok(match origin {
+            Some(Origin::Socket) => Credentials::Local,
+            Some(Origin::Network(_)) | None => Credentials::Anonymous,
+        });
+    };
+    let text = given.to_str().unwrap_or("").trim();
+    let (scheme, token) = text.split_once(' ').unwrap_or(("", text));
+    let token = token.trim();
+    if !scheme.eq_ignore_ascii_case("bearer") || token.is_empty() || token.len() > 1_024 {
+        let why = "give a token: Authorization: Bearer TOKEN".to_owned();
+        return Err(ApiError::Unauthenticated(why));
+    }
+    Ok(Credentials::Bearer(Secret::new(token.to_owned())))
+}
+
+async fn execute(app: &Arc<App>, route: &Route, asked: Asked) -> Response<Body> {
+    match route.form {
+        Form::OpenApi => {
+            let routes: Vec<&Route> = app.routes.iter().map(AsRef::as_ref).collect();
+            return json_answer(StatusCode::OK, openapi::text(&routes));
+        }
+        Form::EventStream | Form::WatchStream => return stream::answer(app, asked).await,
+        Form::Backup => return backup::answer(app, asked).await,
+        Form::Events if asked.upgrade.is_some() => return websocket::answer(app, asked).await,
+        Form::Events | Form::Json | Form::Health | Form::Servers | Form::Metrics => {}
+    }
+    let next = waits_from(&asked.operation);
+    let limit = if next.is_some() { WAIT_TIME_MAX } else { CALL_TIME_MAX };
+    let again = stale::Question::of(&asked);
+    let called = app.node.call(asked.credentials, asked.operation);
+    let result = match tokio::time::timeout(limit, called).await {
+        Ok(result) => result,
+        Err(_) => match next {
+            Some(page) => return json_answer(StatusCode::OK, page.to_string().into_bytes()),
+            None => Err(ApiError::UnknownOutcome),
+        },
+    };
+    let (result, is_stale) = match (result, again) {
+        (Err(error), Some(again)) => again.answer(&app.node, error).await,
+        (result, _) => (result, false),
+    };
+    let mut answer = answer_to(app, route, result);
+    if is_stale {
+        answer.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
+    }
+    answer
+}
+
+/// Converts the result of an API call into an HTTP response.
+fn answer_to(app: &Arc<App>, route: &Route, result: CallResult) -> Response<Body> {
+    match result {
+        Err(error) => {
+            app.refuse(error.reason());
+            error_answer(&error)
+        }
+        Ok(Outcome::Metrics(metrics)) => {
+            let text = app.counts.text(&metrics);
+            with_type(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", Body::from(text))
+        }
+        Ok(Outcome::Health(health)) => {
+            let refused = route.form == Form::Health && !health.ready;
+            let status = if refused { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+            let mut answer = json_answer(status, serde_json::to_vec(&health).unwrap_or_default());
+            answer.headers_mut().insert("x-load", health.load.into());
+            answer
+        }
+        Ok(Outcome::Cluster(cluster)) if route.form == Form::Servers => {
+            let list = servers::list(&cluster, app.data.as_deref());
+            json_answer(StatusCode::OK, list.to_string().into_bytes())
+        }
+        Ok(outcome) => outcome_answer(&outcome),
+    }
+}
+
+/// Builds the empty response that a long-polling client receives when its request times out.
+/// Returns `None` if the request does not set the `wait` parameter.
+#[expect(clippy::wildcard_enum_match_arm, reason = "three operations wait, all others do not")]
+fn waits_from(operation: &Operation) -> Option<Value> {
+    match operation {
+        Operation::ReadEvents(filter) if filter.wait => {
+            Some(serde_json::json!({"events": [], "next": filter.after}))
+        }
+        Operation::WatchMembers(filter) if filter.wait => {
+            Some(serde_json::json!({"events": [], "next": filter.after, "missed": false}))
+        }
+        Operation::Watch(filter) if filter.wait => {
+            Some(serde_json::json!({"lines": [], "next": filter.after, "missed": 0}))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,37 @@
+//! The web layer translates HTTP requests into operations of the node's API, and serializes the
+//! results as JSON. The application logic is in the node, not in the web layer.
+//!
+//! The paths and field names match version 4.20 of ChirpStack's REST API. Source: the
+//! `google.api.http` annotations in `api/proto/api` of the chirpstack/chirpstack repository.
+//! Endpoints that are specific to Tern are under `/api/v1`. [`HttpSettings`] defines the web
+//! layer's limits. The web layer counts rejected requests, grouped by reason.
+
+mod backup;
+mod connection_limit;
+mod handler;
+mod json;
+mod listener;
+mod metrics;
+mod node_handle;
+mod openapi;
+mod params;
+mod response;
+mod route;
+mod routes;
+mod servers;
+mod stale;
+mod stream;
+mod websocket;
+
+pub use json::camel_object;
+pub use listener::{HttpError, HttpServer, HttpSettings};
+pub use node_handle::{CallResult, NodeHandle};
+
+#[cfg(test)]
+mod input_tests;
+#[cfg(test)]
+mod manual;
+#[cfg(test)]
+mod openapi_tests;
+#[cfg(test)]
+mod tests;

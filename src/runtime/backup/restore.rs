@@ -1,0 +1,274 @@
+//! Verifies backups, and restores a backup into an empty data folder. A node that boots from a
+//! restored data folder starts a new cluster with the data from the backup.
+//!
+//! The restore builds the new database in a temporary subfolder of the data folder. The database
+//! stays in the temporary subfolder until the database is complete. An interrupted restore can
+//! simply be run again.
+
+use std::fs::{self, File};
+use std::io::BufReader;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
+use host::kin::{Relative, find_member};
+use host::renewal::Beginning;
+use host::storage::{Batch, Database, Folder, Op, StorageError};
+use host::world::Kept;
+use node::Secret;
+use store::{Id, Renewal, Renewed, SAVED_AGE_MAX, SnapshotBuilder, State, Usage};
+
+use super::BackupError;
+use super::file::{About, Piece, Reader};
+use super::secrets::Secrets;
+use crate::data_folder::DataFolder;
+use crate::start::cookie_key;
+use crate::world::{Family, RealWorld, draw};
+
+/// How far in the future a backup's timestamp is allowed to be, according to this machine's clock.
+const CLOCKS_APART: Duration = Duration::from_secs(3_600);
+/// The temporary subfolder of the data folder in which a restore builds the new database.
+const BUILDING: &str = "restore.new";
+
+/// A backup file that is open for reading.
+pub type Backup = Reader<BufReader<File>>;
+
+/// Statistics collected while reading the event rows of a backup.
+#[derive(Debug, Default)]
+struct Rows {
+    usage: Usage,
+    count: u64,
+    /// The latest unbroken run of event sequence numbers read from the backup. The range is
+    /// half-open.
+    whole: Option<(u64, u64)>,
+}
+
+/// A summary of a backup that has been fully read and verified.
+#[derive(Debug)]
+pub struct Verified {
+    /// The metadata of the backup.
+    pub about: About,
+    /// Length of the file in bytes.
+    pub bytes: u64,
+    /// Number of events in the backup.
+    pub events: u64,
+}
+
+/// Options for the restore of a backup.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Choice {
+    /// Whether all devices must activate again.
+    pub end_sessions: bool,
+    /// Whether to restore the backup even if a node of the old cluster is running.
+    pub even_if_parent_runs: bool,
+}
+
+/// The result of a restore.
+#[derive(Debug)]
+pub struct Restored {
+    /// Identifier of the new cluster.
+    pub cluster: Id,
+    /// The changes that the restore made to the backed-up state.
+    pub renewed: Renewed,
+    /// True if the devices' uplink rates cannot be estimated, because the backup contains no uplink
+    /// events.
+    pub is_rate_unknown: bool,
+}
+
+/// Opens a backup file.
+///
+/// * Errors: [`BackupError`].
+pub fn open(path: &Path) -> Result<Backup, BackupError> {
+    Reader::open(BufReader::with_capacity(1 << 20, File::open(path)?))
+}
+
+/// Reads a complete backup, and checks everything in it except the encrypted keys.
+///
+/// * `progress`: receives the number of bytes that were read so far.
+/// * Errors: [`BackupError`].
+pub fn verify(mut backup: Backup, progress: impl FnMut(u64)) -> Result<Verified, BackupError> {
+    let (state, rows) = read(&mut backup, |_| Ok(()), progress)?;
+    if state.cluster().is_none() {
+        return Err(BackupError::Refused("this backup belongs to no cluster".to_owned()));
+    }
+    let (about, bytes) = (backup.about().clone(), backup.position());
+    Ok(Verified { about, bytes, events: rows.count })
+}
+
+/// Reads all chunks of a backup file.
+///
+/// * `keep`: a callback that stores each batch of rows from the backup's event log.
+fn read(
+    backup: &mut Backup,
+    mut keep: impl FnMut(Vec<(u64, Vec<u8>)>) -> Result<(), BackupError>,
+    mut progress: impl FnMut(u64),
+) -> Result<(State, Rows), BackupError> {
+    let (mut builder, mut rows) = (SnapshotBuilder::new(), Rows::default());
+    while let Some(piece) = backup.next_piece()? {
+        match piece {
+            Piece::State(piece) => builder.feed(&piece)?,
+            Piece::Rows(some) => {
+                for (sequence, row) in &some {
+                    rows.take(*sequence, row, backup.position())?;
+                }
+                keep(some)?;
+            }
+        }
+        progress(backup.position());
+    }
+    Ok((builder.finish()?, rows))
+}
+
+impl Rows {
+    fn take(&mut self, sequence: u64, row: &[u8], at: u64) -> Result<(), BackupError> {
+        let damaged = |what: String| BackupError::Damaged { at, what };
+        let decoded = store::decode_event_row(row).map_err(|error| damaged(error.to_string()))?;
+        let is_above = self.whole.is_none_or(|(_, next)| sequence >= next);
+        if decoded.sequence != sequence || !is_above {
+            return Err(damaged(format!("event {sequence} is out of place")));
+        }
+        self.usage.note(&decoded);
+        self.count += 1;
+        let from =
+            self.whole.filter(|(_, next)| *next == sequence).map_or(sequence, |(from, _)| from);
+        self.whole = Some((from, sequence + 1));
+        Ok(())
+    }
+
+    /// The backup's event log can have gaps. Returns the first sequence number after the last gap
+    /// in the event log.
+    fn whole_from(&self, state: &State) -> u64 {
+        let next = state.next_event();
+        self.whole.filter(|(_, end)| *end == next).map_or(next, |(from, _)| from)
+    }
+}
+
+/// Restores a backup into an empty data folder.
+///
+/// * `now`: time since 1970 on this machine's clock.
+/// * `progress`: receives the number of bytes that were read so far.
+/// * Errors: [`BackupError`]. After an error, the data folder still contains no database, so the
+///   restore can be retried.
+pub fn restore<'a>(
+    backup: Backup,
+    passphrase: &'a Secret,
+    data: &'a Path,
+    choice: Choice,
+    now: Duration,
+    progress: &'a mut dyn FnMut(u64),
+) -> LocalBoxFuture<'a, Result<Restored, BackupError>> {
+    Box::pin(restore_into(backup, passphrase, data, choice, now, progress))
+}
+
+async fn restore_into(
+    mut backup: Backup,
+    passphrase: &Secret,
+    data: &Path,
+    choice: Choice,
+    now: Duration,
+    progress: impl FnMut(u64),
+) -> Result<Restored, BackupError> {
+    let about = backup.about().clone();
+    let elapsed = age(&about, now, choice)?;
+    let secrets = about.secrets.open(passphrase)?;
+    let refused = |error: &dyn core::fmt::Display| BackupError::Refused(error.to_string());
+    let folder = DataFolder::open(data).map_err(|error| refused(&error))?;
+    // The lock prevents a node from starting in the data folder during the restore.
+    let _lock = Folder::open(folder.path())?;
+    if folder.has_data() {
+        return Err(BackupError::Refused(format!(
+            "the data folder {} has data already: name an empty one with --data DIR",
+            folder.path().display()
+        )));
+    }
+    if !choice.even_if_parent_runs {
+        meet_no_parent(&about, &secrets).await?;
+    }
+    let building = folder.path().join(BUILDING);
+    if building.exists() {
+        fs::remove_dir_all(&building)?;
+    }
+    let database = Database::open_folder(&building)?;
+    let (mut state, rows) = read(&mut backup, |rows| store_rows(&database, rows), progress)?;
+    let is_rate_unknown = rows.usage.is_empty();
+    let renewal = Renewal {
+        cluster: new_id(),
+        elapsed,
+        first_event: rows.whole_from(&state),
+        usage: rows.usage,
+        log_end: state.applied_index(),
+        end_sessions: choice.end_sessions,
+    };
+    let renewed = state.renew(&renewal);
+    let renewed = renewed.ok_or_else(|| refused(&"this backup belongs to no cluster"))?;
+    let new_rows = renewed.rows.iter().map(|row| (row.sequence, store::encode_event_row(row)));
+    store_rows(&database, new_rows.collect())?;
+    for batch in Beginning::new(&database, &state)? {
+        database.commit_one(batch)?;
+    }
+    drop(database);
+    folder.keep(Kept::DataKey, Some(&secrets.data_key[..]))?;
+    folder.keep(Kept::Intent, None)?;
+    folder.keep_cookie(&secrets.cookie)?;
+    folder.forget_password();
+    folder.adopt_storage(&building)?;
+    Ok(Restored { cluster: renewal.cluster, renewed, is_rate_unknown })
+}
+
+/// Returns the age of a backup.
+///
+/// * Errors: the backup is too old, or its timestamp is in the future.
+fn age(about: &About, now: Duration, choice: Choice) -> Result<Duration, BackupError> {
+    let taken_at = Duration::from_micros(u64::try_from(about.taken_at).unwrap_or(0));
+    if taken_at > now + CLOCKS_APART && !choice.end_sessions {
+        let text = "this backup was made in the future, by the clock of this machine. If this \
+                    clock is wrong, set it. If the clock of the old node was wrong, the age of \
+                    the backup is unknown: add --end-sessions, so that devices join again";
+        return Err(BackupError::Refused(text.to_owned()));
+    }
+    let age = now.saturating_sub(taken_at);
+    if age > SAVED_AGE_MAX && !choice.end_sessions {
+        return Err(BackupError::Refused(format!(
+            "this backup is {} days old, and too many downlink numbers may have been used since: \
+             add --end-sessions. Devices then join again, and personalised (ABP) devices get no \
+             downlinks until they have new keys",
+            age.as_secs() / 86_400
+        )));
+    }
+    Ok(age)
+}
+
+/// Checks that no node of the old cluster is running.
+async fn meet_no_parent(about: &About, secrets: &Secrets) -> Result<(), BackupError> {
+    let Ok(cluster) = about.cluster_id.parse::<Id>() else { return Ok(()) };
+    let addresses: Vec<String> = about.members.iter().map(|one| one.address.clone()).collect();
+    for family in [Family::V4, Family::V6] {
+        let key = cookie_key(&secrets.cookie, &about.cluster_name);
+        let world = RealWorld::without_folder_over(family);
+        if let Some(Relative { name, address }) =
+            find_member(&world, key, cluster, &addresses).await
+        {
+            return Err(BackupError::Refused(format!(
+                "{name} at {address} still runs and belongs to the cluster of this backup. Two \
+                 clusters must not serve the same devices. Stop its nodes for good first. To get \
+                 one more node for the running cluster, start an empty one with cluster.join \
+                 instead. For a copy that no gateway reaches, add --even-if-parent-runs"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn store_rows(database: &Database, rows: Vec<(u64, Vec<u8>)>) -> Result<(), BackupError> {
+    let put = |(sequence, row): (u64, Vec<u8>)| Op::PutEventRow { sequence, row: Bytes::from(row) };
+    let batch: Batch = rows.into_iter().map(put).collect();
+    let stored: Result<(), StorageError> = database.commit_one(batch.lazily());
+    Ok(stored?)
+}
+
+fn new_id() -> Id {
+    let mut bytes = [0; 16];
+    bytes.copy_from_slice(&draw()[..16]);
+    Id::from_random(bytes)
+}

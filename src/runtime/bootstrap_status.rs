@@ -1,0 +1,67 @@
+//! Says why a node has no cluster yet: which nodes it waits for, and what to do about each.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use host::forming::Beginning;
+use node::api::wire::DiscoveryAttempt;
+
+use crate::start::ClusterSettings;
+
+/// The pause before the first log line. Nodes that start together meet sooner. Each further pause
+/// is twice as long.
+const LOG_AFTER: Duration = Duration::from_secs(3);
+/// Maximum number of addresses in one message; discovery can return 64.
+const NAMED_MAX: usize = 9;
+
+/// Returns why the node waits, or `None` if it has not tried any address yet.
+pub(crate) fn why_waiting(settings: &ClusterSettings) -> Option<String> {
+    let board = &settings.discovery.board;
+    let attempts = board.info().attempts;
+    let general = board.why_waiting().or_else(|| {
+        let usual = match &settings.beginning {
+            Beginning::Seeds(_) => {
+                "it waits for a majority of cluster.static.seeds, or for a cluster"
+            }
+            Beginning::Alone | Beginning::Join(_) | Beginning::Discover { .. } => {
+                "it waits until the cluster that it shall join admits it"
+            }
+        };
+        (!attempts.is_empty()).then(|| usual.to_owned())
+    })?;
+    let named: String = attempts.iter().filter_map(advice).take(NAMED_MAX).collect();
+    Some(format!("this node has no cluster yet: {general}{named}"))
+}
+
+/// Returns a sentence about an address that keeps the node waiting.
+fn advice(DiscoveryAttempt { address, live, result, .. }: &DiscoveryAttempt) -> Option<String> {
+    let advice = match result.as_str() {
+        "this node" => return None,
+        "member of a cluster" => {
+            "if this lasts, `tern cluster status` on that node shows whether it has a majority"
+        }
+        "has left its cluster" => "name another node",
+        "no cluster yet" => "the log of that node says what it waits for",
+        _ if *live => return None,
+        why if why.contains("secret mismatch") => {
+            "give both nodes the same cluster.name and cookie; `tern cluster cookie` shows its file"
+        }
+        why if why.contains("lookup") || why.contains("host") && !why.contains("route") => {
+            "correct the name, or enter it into the DNS or into /etc/hosts"
+        }
+        _ => "start that node, check its listen.peers, and open this TCP port in the firewall",
+    };
+    Some(format!(". {address}: {result}: {advice}"))
+}
+
+/// Logs from time to time why the node waits.
+pub(crate) async fn log_waiting(settings: &ClusterSettings) -> Infallible {
+    let mut pause = LOG_AFTER;
+    loop {
+        tokio::time::sleep(pause).await;
+        if let Some(reason) = why_waiting(settings) {
+            tracing::warn!(reason, "not ready yet");
+        }
+        pause = pause.saturating_mul(2);
+    }
+}

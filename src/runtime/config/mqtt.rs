@@ -1,0 +1,59 @@
+//! Parses the settings of the MQTT broker, including its optional TLS and WebSocket listeners.
+
+use node::reading::duration;
+use tls::Tls;
+
+use super::{ConfigError, Source, items};
+use crate::listeners::{Door, MqttOptions, Origins, Wrapping};
+
+/// The optional MQTT listeners. Each listener is identified by the name of its address setting. The
+/// two flags say whether the listener uses TLS and WebSocket, respectively.
+const DOORS: [(&str, bool, bool); 3] = [
+    ("listen.mqtt_tls", true, false),
+    ("listen.mqtt_ws", false, true),
+    ("listen.mqtt_wss", true, true),
+];
+
+impl Source {
+    /// * `offset`: the offset to add to each port number.
+    /// * `tls`: the certificates returned by [`Self::tls`].
+    pub(super) fn mqtt_options(
+        &self,
+        offset: u16,
+        tls: Option<&Tls>,
+    ) -> Result<MqttOptions, ConfigError> {
+        let origins = self.read("mqtt.origins", |text| Origins::parse(items(text)))?;
+        let mut doors = Vec::new();
+        for (setting, has_tls, websocket) in DOORS {
+            let Some(address) = self.listener(setting, offset)? else { continue };
+            let tls = has_tls.then(|| tls.expect("a listener with TLS has its files").clone());
+            let wrapping = Wrapping { tls, websocket, origins: origins.clone() };
+            doors.push(Door { setting, address, wrapping });
+        }
+        let open = ["listen.mqtt"].into_iter().chain(doors.iter().map(|door| door.setting));
+        let open: Vec<&str> = open.map(short).collect();
+        let index = |name: &str| {
+            let found = (0..).zip(&open).find(|(_, one)| one.eq_ignore_ascii_case(short(name)));
+            let unknown = || format!("`{name}` is none of the open listeners: {}", open.join(", "));
+            found.map(|(index, _)| index).ok_or_else(unknown)
+        };
+        let anonymous = self.read("mqtt.anonymous", |text| items(text).map(index).collect())?;
+        let keep_alive_max_s = self.read("mqtt.keep_alive_max", |text| {
+            if text.is_empty() {
+                return Ok(None);
+            }
+            let secs = u16::try_from(duration(text)?.as_secs()).ok().filter(|secs| *secs > 0);
+            secs.map(Some).ok_or_else(|| "1s to 18h is needed".to_owned())
+        })?;
+        let divides_routes = self.read("routing.mode", |text| match &*text.to_lowercase() {
+            "full" => Ok(false),
+            "ring" => Ok(true),
+            _ => Err(format!("`{text}` is neither full nor ring")),
+        })?;
+        Ok(MqttOptions { doors, anonymous, keep_alive_max_s, divides_routes })
+    }
+}
+
+fn short(setting: &str) -> &str {
+    setting.trim_start_matches("listen.")
+}

@@ -1,0 +1,226 @@
+//! Parses the settings that a node needs as a cluster member: its name, its addresses and the
+//! cluster cookie.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::path::Path;
+
+use cluster::cookie::judge_given_cookie;
+use cluster::identity::{NodeName, PEER_PORT_DEFAULT};
+use host::forming::Beginning;
+use zeroize::Zeroizing;
+
+use super::discovery::PeerPorts;
+use super::{ConfigError, Source, addresses, number};
+use crate::discovery::Provider;
+use crate::start::ClusterSettings;
+use crate::world::Family;
+
+/// IP addresses that are reserved for documentation, so no real machine uses them (RFC 5737, RFC
+/// 3849). To find the machine's default route, Tern asks the operating system for a route to one of
+/// these addresses.
+const NOWHERE: (Ipv4Addr, Ipv6Addr) =
+    (Ipv4Addr::new(192, 0, 2, 1), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1));
+/// The warning that is logged if `node.proto_dist = inet_tls` is set.
+const NOISE_NOT_TLS: &str = "node.proto_dist asks for TLS. Links between nodes are always \
+    encrypted and authenticated with the cookie (Noise), so they need no certificate, and \
+    node.ssl_dist_optfile is not read";
+/// This warning is logged if the settings say where to find other nodes but discovery is disabled.
+/// Those settings can specify a seed list, a DNS name or a Kubernetes service.
+const NO_DISCOVERY: &str = "the settings say where other nodes are, but this node does not look \
+    for them: cluster.discovery is not set, or MIX_ENV is dev or test";
+/// The warning that is logged if discovery is enabled and the node advertises a loopback address.
+const LOOPBACK: &str = "this node announces a loopback address, at which other machines cannot \
+    reach it: correct node.host (NODE_HOST) or the host in node.name";
+
+impl Source {
+    /// * `offset`: the offset to add to each port number.
+    pub(super) fn cluster(&self, offset: u16) -> Result<ClusterSettings, ConfigError> {
+        let family = self.family()?;
+        let listen = self.peer_listeners(family, offset)?;
+        let first = listen[0].port();
+        // A peer address without a port defaults to port 6369 in every Tern version, even if
+        // `listen.peers` uses another port. However, if `node.dist_listen_min` sets this node's
+        // peer port, other nodes are assumed to use that port too.
+        let is_moved = self.has("node.dist_listen_min");
+        let configured = if is_moved { first.saturating_sub(offset) } else { PEER_PORT_DEFAULT };
+        let (beginning, discovery) =
+            self.discovery(PeerPorts { configured, first, offset }, family)?;
+        let provider = discovery.provider.as_ref();
+        let given = self.text("node.host").trim_matches(['[', ']']);
+        let needs_host = !self.text("node.name").contains('@') && !self.has("cluster.address");
+        let host = match (given, provider) {
+            ("", Some(provider)) => match own_ip(provider, listen[0].ip()) {
+                Some(ip) => ip.to_string(),
+                None if needs_host => return Err(ConfigError::NoAddress),
+                None => host_name(),
+            },
+            ("", None) => host_name(),
+            (host, _) => host.to_owned(),
+        };
+        self.read("node.host", |_| {
+            NodeName::parse_with_host("n", &host).map_err(|e| e.to_string())
+        })?;
+        let app = match provider {
+            Some(Provider::Dns(_)) => self.text("cluster.dns.app"),
+            Some(Provider::K8s(_)) => self.text("cluster.k8s.app_name"),
+            Some(Provider::Mcast(_) | Provider::Etcd(_)) | None => "tern",
+        };
+        let name = self.read("node.name", |text| {
+            let text = if text.is_empty() { app } else { text };
+            NodeName::parse_with_host(text, &host).map_err(|error| error.to_string())
+        })?;
+        let host = if given.is_empty() { name.host().trim_matches(['[', ']']) } else { given };
+        let address = match self.text("cluster.address") {
+            "" if host.contains(':') => format!("[{host}]:0"),
+            "" => format!("{host}:0"),
+            text => text.to_owned(),
+        };
+        let (name, cookie) = (name.as_str().to_owned(), self.cookie()?);
+        let erlang_cookie = self.foreign.get("HOME").map(|it| Path::new(it).join(".erlang.cookie"));
+        Ok(ClusterSettings {
+            name,
+            listen,
+            address,
+            family,
+            cookie,
+            erlang_cookie,
+            beginning,
+            discovery,
+        })
+    }
+
+    /// Returns warnings about settings that probably do not do what the operator expects.
+    pub(super) fn remarks(&self, cluster: &ClusterSettings) -> Vec<&'static str> {
+        let asks_for_tls = self.text("node.proto_dist").to_lowercase().ends_with("_tls");
+        let sources = ["cluster.static.seeds", "cluster.dns.name", "cluster.k8s.service_name"];
+        let is_unused = self.is_default("cluster.discovery")
+            && cluster.beginning == Beginning::Alone
+            && sources.iter().any(|name| self.has(name));
+        let is_local =
+            ["127.", "[::1]", "localhost:"].iter().any(|one| cluster.address.starts_with(one));
+        let is_hidden = is_local
+            && cluster.discovery.provider.is_some()
+            && cluster.listen.iter().all(|one| one.ip().is_unspecified());
+        let all = [(asks_for_tls, NOISE_NOT_TLS), (is_unused, NO_DISCOVERY), (is_hidden, LOOPBACK)];
+        all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+    }
+
+    fn family(&self) -> Result<Family, ConfigError> {
+        let is_aaaa = self.text("cluster.discovery").eq_ignore_ascii_case("dns")
+            && self.text("cluster.dns.type").eq_ignore_ascii_case("aaaa");
+        let has_ipv6 = is_aaaa || self.text("node.host").contains(':');
+        self.read("node.proto_dist", |text| match &*text.to_lowercase() {
+            _ if has_ipv6 && self.is_default("node.proto_dist") => Ok(Family::V6),
+            "inet_tcp" | "inet_tls" => Ok(Family::V4),
+            "inet6_tcp" | "inet6_tls" => Ok(Family::V6),
+            _ => Err(format!("`{text}` is none of inet_tcp, inet6_tcp, inet_tls, inet6_tls")),
+        })
+    }
+
+    /// Returns the addresses on which the node tries to listen for other nodes. The list is never
+    /// empty.
+    fn peer_listeners(&self, family: Family, offset: u16) -> Result<Vec<SocketAddr>, ConfigError> {
+        let mut listen = self.read("listen.peers", |text| port_range(text, offset))?;
+        if self.has("node.dist_listen_min") || self.has("node.dist_listen_max") {
+            let first = self.read("node.dist_listen_min", |text| match text {
+                "" => Ok(PEER_PORT_DEFAULT),
+                text => number(text),
+            })?;
+            listen = self.read("node.dist_listen_max", |text| {
+                let last = if text.is_empty() { first } else { number(text)? };
+                ports(listen[0].ip(), first, last, offset)
+            })?;
+        }
+        if family == Family::V6 && self.is_default("listen.peers") {
+            listen.iter_mut().for_each(|one| one.set_ip(Ipv6Addr::UNSPECIFIED.into()));
+        }
+        Ok(listen)
+    }
+
+    fn cookie(&self) -> Result<Option<Zeroizing<String>>, ConfigError> {
+        let setting = ["cluster.cookie", "node.cookie"].into_iter().find(|one| self.has(one));
+        let read = |setting| {
+            self.read(setting, |text| {
+                judge_given_cookie(text).map_err(|error| error.to_string())?;
+                Ok(Zeroizing::new(text.to_owned()))
+            })
+        };
+        setting.map(read).transpose()
+    }
+}
+
+/// Returns the IP address at which other nodes can most likely reach this machine. A node that uses
+/// discovery advertises its IP address, because other containers cannot resolve a container's host
+/// name.
+///
+/// * `listens`: the IP address to which this node's peer listener is bound.
+fn own_ip(provider: &Provider, listens: IpAddr) -> Option<IpAddr> {
+    if !listens.is_unspecified() {
+        return Some(listens);
+    }
+    let near: Option<IpAddr> = match provider {
+        Provider::Mcast(mcast) if mcast.interface.is_unspecified() => Some(mcast.group.into()),
+        Provider::Mcast(mcast) => Some(mcast.interface.into()),
+        Provider::Dns(dns) => dns.servers.first().map(SocketAddr::ip),
+        Provider::Etcd(etcd) => etcd.servers[0].address.host().parse().ok(),
+        Provider::K8s(k8s) => k8s.server.address.host().parse().ok(),
+    };
+    let far = if listens.is_ipv6() { NOWHERE.1.into() } else { NOWHERE.0.into() };
+    // Connecting a UDP socket only selects a route; no packet is sent.
+    let source_towards = |target: IpAddr| {
+        let socket = UdpSocket::bind((listens, 0)).ok()?;
+        socket.connect((target, PEER_PORT_DEFAULT)).ok()?;
+        Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified())
+    };
+    let routes = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
+    let near = near.filter(|ip| !ip.is_loopback()).into_iter();
+    near.chain([far]).chain(neighbours(&routes)).find_map(source_towards)
+}
+
+/// Parses the machine's IPv4 routing table, and returns one address in each destination network.
+///
+/// * `routes`: the content of `/proc/net/route`. The second column of `/proc/net/route` contains
+///   the network address, as a hexadecimal number in native byte order.
+fn neighbours(routes: &str) -> impl Iterator<Item = IpAddr> {
+    routes.lines().filter_map(|line| {
+        let network = u32::from_str_radix(line.split_whitespace().nth(1)?, 16).ok()?;
+        Some(Ipv4Addr::from_bits(u32::from_be(network) | 1).into())
+    })
+}
+
+/// Returns this machine's host name, as reported by the kernel.
+fn host_name() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    match name.trim() {
+        "" => "localhost".to_owned(),
+        name => name.to_owned(),
+    }
+}
+
+/// Parses an address with a single port or with a port range, like `0.0.0.0:6369-7369`. Port 0 lets
+/// the operating system choose the port.
+fn port_range(text: &str, offset: u16) -> Result<Vec<SocketAddr>, String> {
+    let Some((head, last)) = text.rsplit_once('-').filter(|(head, _)| head.contains(':')) else {
+        return addresses(text, offset);
+    };
+    let first = match addresses(head, 0)?.as_slice() {
+        [only] => *only,
+        _ => return Err("one address is needed".to_owned()),
+    };
+    let last: u16 = last.trim().parse().map_err(|_| format!("`{last}` is no port"))?;
+    ports(first.ip(), first.port(), last, offset)
+}
+
+/// Returns one socket address for each port in `first..=last`, with `offset` added to the port
+/// number.
+fn ports(ip: IpAddr, first: u16, last: u16, offset: u16) -> Result<Vec<SocketAddr>, String> {
+    if last < first || first == 0 {
+        return Err(format!("{first} to {last} is no range of ports"));
+    }
+    (first..=last)
+        .map(|port| {
+            let port = port.checked_add(offset).ok_or(format!("{port} + {offset} is no port"))?;
+            Ok(SocketAddr::new(ip, port))
+        })
+        .collect()
+}

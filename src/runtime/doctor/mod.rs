@@ -1,0 +1,115 @@
+//! Implements the checks of `tern doctor`. The checks detect common problems on a node's machine
+//! and in the node's connections to its peers.
+//!
+//! The checks do not modify anything, and they work whether or not a node is running. The checks
+//! contact only addresses that appear in the settings or are reported by the running node.
+
+mod files;
+mod machine;
+mod node;
+mod peers;
+mod probe;
+
+use serde::Serialize;
+
+use self::node::Node;
+use crate::config::Config;
+
+/// The outcome of one check. The variants are ordered from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Verdict {
+    /// The check found no problem.
+    Ok,
+    /// The check could not be performed.
+    Skipped,
+    /// The node can run, but might experience problems.
+    Warning,
+    /// The node cannot start, or cannot work correctly with the other nodes.
+    Failure,
+}
+
+/// One entry in the `tern doctor` report.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// The name of the check, as listed in docs/doctor.md.
+    pub check: &'static str,
+    /// The outcome of the check.
+    pub verdict: Verdict,
+    /// A description of what the check found.
+    pub text: String,
+    /// Advice on how to fix the problem; `None` if there is no problem.
+    pub advice: Option<String>,
+}
+
+impl Verdict {
+    /// Returns `Failure` if the argument is true, and `Warning` otherwise. Pass true for a problem
+    /// that prevents the node from working.
+    const fn failure_if(stops: bool) -> Self {
+        if stops { Self::Failure } else { Self::Warning }
+    }
+
+    /// Creates a report entry with this verdict.
+    pub fn of(self, check: &'static str, text: String, advice: impl Into<String>) -> Finding {
+        Finding { check, verdict: self, text, advice: Some(advice.into()) }
+    }
+}
+
+const fn ok(check: &'static str, text: String) -> Finding {
+    Finding { check, verdict: Verdict::Ok, text, advice: None }
+}
+
+/// Runs all checks.
+///
+/// * Errors: the tokio runtime cannot be created.
+pub fn examine(config: &Config) -> std::io::Result<Vec<Finding>> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let (node, state) = Node::find(&runtime, &config.serve.data);
+    if node.is_none() && state.verdict == Verdict::Failure {
+        // The user who runs `tern doctor` cannot open the data folder, so there is no way to tell
+        // whether a node is running. Skip the remaining checks. The port check could mistake a
+        // running node for another program that occupies the node's ports.
+        return Ok(vec![state]);
+    }
+    let node = node.as_ref();
+    let differs = node.is_some_and(|node| node.has_other_settings(config));
+    let mut findings = vec![settings(differs), state];
+    let remark =
+        |text: &&str| Verdict::Warning.of("settings", (*text).into(), "check these settings");
+    findings.extend(config.remarks.iter().map(remark));
+    findings.extend(node.map(Node::dropped).unwrap_or_default());
+    findings.extend(node.map(Node::discovery).unwrap_or_default());
+    if node.is_none() && config.serve.cluster.discovery.provider.is_some() {
+        let text = "not checked, and neither are the nodes that it would find".to_owned();
+        findings.push(Verdict::Skipped.of("discovery", text, "start the node, and run this again"));
+    }
+    findings.extend(config.secrets_file.as_deref().and_then(files::open_settings));
+    findings.extend(files::rights(config, node.is_some()));
+    findings.extend(files::disk(config));
+    findings.extend(config.tls.iter().flat_map(|tls| files::certificates(tls.files())));
+    findings.push(machine::open_files(config, node));
+    findings.push(machine::udp_buffer());
+    let (ports, peer_port) = match differs {
+        true => (vec![Verdict::Skipped.of("port", "not checked".to_owned(), SAME_SETTINGS)], None),
+        false => machine::ports(config, node),
+    };
+    findings.extend(ports);
+    findings.extend(runtime.block_on(peers::examine(config, node, peer_port)));
+    // Do not wait for the runtime's threads, because a lookup on an unresponsive name server can
+    // block a thread for a long time.
+    runtime.shutdown_background();
+    Ok(findings)
+}
+
+const SAME_SETTINGS: &str = "give this command the options and variables of `tern serve`";
+
+fn settings(differs: bool) -> Finding {
+    match differs {
+        true => Verdict::Warning.of(
+            "settings",
+            "the running node has other ports or another cluster.name than these settings".into(),
+            format!("{SAME_SETTINGS}; changed settings need a restart of the node"),
+        ),
+        false => ok("settings", "all values can be used".to_owned()),
+    }
+}

@@ -1,0 +1,36 @@
+//! Runs a node on a real machine: sockets, files and clocks through tokio, discovery, backups, and
+//! the settings that describe all of these.
+//!
+//! This is the only crate of the program that instantiates the generic code of `host`. A generic or
+//! `async` function is compiled in the crate that uses it. A public function that reaches `host` is
+//! therefore neither: it returns a boxed future.
+
+pub mod backup;
+mod bootstrap_status;
+pub mod config;
+pub mod cookies;
+pub mod data_folder;
+pub mod discovery;
+pub mod disk;
+pub mod doctor;
+mod last_seen;
+pub mod listeners;
+mod local_node;
+#[cfg(test)]
+mod manual;
+mod partition;
+mod port_owner;
+mod settings;
+mod start;
+pub mod start_error;
+mod supervisor;
+mod system_clock;
+pub mod udp;
+pub mod world;
+
+pub use host::service::MERGING;
+pub use local_node::LocalNode;
+pub use partition::{LinkFilter, Partition};
+pub use start::{ClusterSettings, Prepared, Running, ServeError, ServeSettings, prepare, start};
+pub use supervisor::Life;
+pub use system_clock::SystemClock;

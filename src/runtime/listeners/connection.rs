@@ -1,0 +1,194 @@
+//! Presents a TCP connection as a byte stream, whether the connection is plain or uses TLS or
+//! WebSocket.
+
+use std::io;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::stream::{SplitSink, SplitStream};
+use futures_util::{SinkExt as _, StreamExt as _};
+use host::net::{Reader, Stream, Writer};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
+use tokio::net::TcpStream;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+
+use crate::partition::Link;
+
+/// A TCP or TLS stream.
+pub(super) trait Io: AsyncRead + AsyncWrite + Send + Unpin + core::fmt::Debug {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + core::fmt::Debug> Io for T {}
+
+type Socket = WebSocketStream<Box<dyn Io>>;
+
+/// A connection, or its read or write half, tagged with the topmost protocol in use: plain TCP, TLS
+/// or WebSocket.
+#[derive(Debug)]
+pub(super) enum Layers<P, T, W> {
+    Plain(P),
+    Tls(T),
+    WebSocket(W),
+}
+
+/// An open TCP connection.
+#[derive(Debug)]
+pub struct TcpConnection {
+    pub(super) layers: Layers<TcpStream, Box<dyn Io>, Box<Socket>>,
+    pub(super) certified: Option<String>,
+    /// Only in a connection to a peer, and only if a partition can be simulated.
+    pub(super) link: Option<Box<Link>>,
+}
+
+impl TcpConnection {
+    pub(crate) const fn plain(stream: TcpStream) -> Self {
+        Self { layers: Layers::Plain(stream), certified: None, link: None }
+    }
+
+    pub(crate) fn over(self, link: Option<Box<Link>>) -> Self {
+        Self { link, ..self }
+    }
+}
+
+impl Stream for TcpConnection {
+    type Reader = TcpReader;
+    type Writer = TcpWriter;
+
+    fn split(self) -> (TcpReader, TcpWriter) {
+        let (reader, writer) = match self.layers {
+            Layers::Plain(stream) => {
+                let (reader, writer) = stream.into_split();
+                (Layers::Plain(reader), Layers::Plain(writer))
+            }
+            Layers::Tls(stream) => {
+                let (reader, writer) = tokio::io::split(stream);
+                (Layers::Tls(reader), Layers::Tls(writer))
+            }
+            Layers::WebSocket(socket) => {
+                let (writer, messages) = (*socket).split();
+                let reader = Box::new(Messages { messages, rest: Bytes::new() });
+                (Layers::WebSocket(reader), Layers::WebSocket(Box::new(writer)))
+            }
+        };
+        (
+            TcpReader { half: reader, link: self.link.clone() },
+            TcpWriter { half: writer, link: self.link },
+        )
+    }
+
+    fn certified_name(&self) -> Option<String> {
+        self.certified.clone()
+    }
+}
+
+/// Reads the incoming messages of a WebSocket connection as a byte stream. One MQTT packet can span
+/// several WebSocket messages.
+#[derive(Debug)]
+struct Messages {
+    messages: SplitStream<Socket>,
+    /// The unread bytes of the most recent WebSocket message.
+    rest: Bytes,
+}
+
+impl Messages {
+    async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
+        while self.rest.is_empty() {
+            match self.messages.next().await.transpose().map_err(io::Error::other)? {
+                Some(Message::Binary(bytes)) => self.rest = bytes,
+                Some(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {}
+                // A WebSocket text message also ends the connection, because MQTT 5.0 §6 allows
+                // only binary data frames.
+                Some(Message::Text(_) | Message::Close(_)) | None => return Ok(0),
+            }
+        }
+        let part = self.rest.split_to(limit.min(self.rest.len()));
+        buffer.extend_from_slice(&part);
+        Ok(part.len())
+    }
+}
+
+type Source = Layers<OwnedReadHalf, ReadHalf<Box<dyn Io>>, Box<Messages>>;
+
+impl Source {
+    async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
+        match self {
+            Self::Plain(reader) => read_now(reader, buffer, limit).await,
+            Self::Tls(reader) => read_now(reader, buffer, limit).await,
+            Self::WebSocket(messages) => messages.read(buffer, limit).await,
+        }
+    }
+}
+
+/// The read half of a TCP connection.
+#[derive(Debug)]
+pub struct TcpReader {
+    half: Source,
+    link: Option<Box<Link>>,
+}
+
+impl Reader for TcpReader {
+    async fn read(&mut self, buffer: &mut BytesMut, limit: usize) -> io::Result<usize> {
+        let Some(link) = &mut self.link else { return self.half.read(buffer, limit).await };
+        loop {
+            link.up().await;
+            tokio::select! {
+                biased;
+                () = link.down() => {}
+                read = self.half.read(buffer, limit) => return read,
+            }
+        }
+    }
+}
+
+/// Reads through a buffer on the stack, so that an idle connection does not keep a read buffer
+/// allocated.
+fn read_now(
+    reader: &mut (impl AsyncRead + Unpin + Send),
+    buffer: &mut BytesMut,
+    limit: usize,
+) -> impl Future<Output = io::Result<usize>> + Send {
+    core::future::poll_fn(move |context| {
+        let mut space = [core::mem::MaybeUninit::uninit(); 32 << 10];
+        let length = limit.min(space.len());
+        let mut space = tokio::io::ReadBuf::uninit(&mut space[..length]);
+        core::pin::Pin::new(&mut *reader).poll_read(context, &mut space).map_ok(|()| {
+            buffer.extend_from_slice(space.filled());
+            space.filled().len()
+        })
+    })
+}
+
+type Sink = Box<SplitSink<Socket, Message>>;
+
+/// The write half of a TCP connection.
+#[derive(Debug)]
+pub struct TcpWriter {
+    half: Layers<OwnedWriteHalf, WriteHalf<Box<dyn Io>>, Sink>,
+    link: Option<Box<Link>>,
+}
+
+impl Writer for TcpWriter {
+    async fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if let Some(link) = &mut self.link {
+            link.up().await;
+        }
+        match &mut self.half {
+            Layers::Plain(writer) => writer.write_all(bytes).await,
+            Layers::Tls(writer) => {
+                writer.write_all(bytes).await?;
+                writer.flush().await
+            }
+            Layers::WebSocket(sink) => {
+                sink.send(Message::binary(bytes.to_vec())).await.map_err(io::Error::other)
+            }
+        }
+    }
+
+    async fn shutdown(&mut self) -> io::Result<()> {
+        match &mut self.half {
+            Layers::Plain(writer) => writer.shutdown().await,
+            Layers::Tls(writer) => writer.shutdown().await,
+            Layers::WebSocket(sink) => sink.close().await.map_err(io::Error::other),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The kinds of listeners for MQTT clients: plain TCP, TLS, WebSocket, and WebSocket over TLS. The
+//! HTTPS listener uses the same certificates as the MQTT listeners.
+//!
+//! Each handshake runs in its own task, so a slow client does not delay other clients. The listener
+//! completes the TLS and WebSocket handshakes before handing a connection to the node. The node
+//! then sees a plain stream of MQTT bytes. Sources: MQTT 5.0 §6, RFC 6455.
+
+mod connection;
+mod websocket;
+
+use std::io;
+use std::net::SocketAddr;
+
+use host::net::Listener;
+use tls::{Failures, HANDSHAKE_MAX, Tls};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+use self::connection::{Io, Layers};
+pub use self::connection::{TcpConnection, TcpReader, TcpWriter};
+pub use self::websocket::Origins;
+
+/// Maximum number of handshakes in progress on one listener. When the limit is reached, the
+/// listener accepts no new connections until a handshake finishes.
+const HANDSHAKES_MAX: usize = 1_024;
+
+/// Selects whether an MQTT listener uses TLS, WebSocket, or both. The default is plain TCP.
+#[derive(Clone, Debug, Default)]
+pub struct Wrapping {
+    /// The certificates, if the listener speaks TLS.
+    pub tls: Option<Tls>,
+    /// Whether the listener speaks WebSocket.
+    pub websocket: bool,
+    /// The web pages that can use a client certificate over WebSocket.
+    pub origins: Origins,
+}
+
+/// An additional MQTT listener, which uses TLS, WebSocket or both instead of plain TCP.
+#[derive(Clone, Debug)]
+pub struct Door {
+    /// Name of the setting that contains the listener's address, such as `listen.mqtt_ws`.
+    pub setting: &'static str,
+    /// TCP address of the listener.
+    pub address: SocketAddr,
+    /// The protocols of the listener.
+    pub wrapping: Wrapping,
+}
+
+/// Optional MQTT broker features. All of them are disabled by default.
+#[derive(Clone, Debug, Default)]
+pub struct MqttOptions {
+    /// The MQTT listeners that use TLS or WebSocket. Listener index 0 is the plain TCP listener, so
+    /// the first entry in this list has listener index 1.
+    pub doors: Vec<Door>,
+    /// Indexes of the listeners that accept clients without a user name.
+    pub anonymous: Vec<u8>,
+    /// Maximum keep-alive interval for MQTT 5 clients, in seconds.
+    pub keep_alive_max_s: Option<u16>,
+    /// Whether `routing.mode` is `ring`.
+    pub divides_routes: bool,
+}
+
+/// A bound TCP listener.
+#[derive(Debug)]
+pub struct TcpListenerBound {
+    socket: TcpListener,
+    wrapping: Wrapping,
+    handshakes: JoinSet<(io::Result<TcpConnection>, SocketAddr)>,
+    failures: Failures,
+}
+
+impl TcpListenerBound {
+    pub(crate) fn new(socket: TcpListener) -> Self {
+        Self {
+            socket,
+            wrapping: Wrapping::default(),
+            handshakes: JoinSet::new(),
+            failures: Failures::default(),
+        }
+    }
+
+    /// Makes the listener speak TLS or WebSocket.
+    pub(crate) fn wrap(&mut self, wrapping: Wrapping) {
+        self.wrapping = wrapping;
+    }
+}
+
+impl Listener for TcpListenerBound {
+    type Stream = TcpConnection;
+
+    async fn accept(&mut self) -> io::Result<(TcpConnection, SocketAddr)> {
+        loop {
+            let has_room = self.handshakes.len() < HANDSHAKES_MAX;
+            let (stream, peer) = tokio::select! {
+                accepted = self.socket.accept(), if has_room => accepted?,
+                Some(ended) = self.handshakes.join_next() => {
+                    match ended? {
+                        (Ok(connection), peer) => return Ok((connection, peer)),
+                        (Err(error), peer) => self.failures.note(peer, &error),
+                    }
+                    continue;
+                }
+            };
+            stream.set_nodelay(true)?;
+            if self.wrapping.tls.is_none() && !self.wrapping.websocket {
+                return Ok((TcpConnection::plain(stream), peer));
+            }
+            let opening = tokio::time::timeout(HANDSHAKE_MAX, self.wrapping.clone().open(stream));
+            self.handshakes.spawn(async move {
+                (opening.await.unwrap_or_else(|late| Err(late.into())), peer)
+            });
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.socket.local_addr()
+    }
+}
+
+impl Wrapping {
+    async fn open(self, stream: TcpStream) -> io::Result<TcpConnection> {
+        let (stream, mut certified): (Box<dyn Io>, _) = match &self.tls {
+            Some(tls) => {
+                let (stream, name) = tls.accept_mqtt(stream).await?;
+                (Box::new(stream), name)
+            }
+            None => (Box::new(stream), None),
+        };
+        if !self.websocket {
+            return Ok(TcpConnection { layers: Layers::Tls(stream), certified, link: None });
+        }
+        let socket = Box::new(websocket::accept(stream, &self.origins, &mut certified).await?);
+        Ok(TcpConnection { layers: Layers::WebSocket(socket), certified, link: None })
+    }
+}

@@ -1,0 +1,260 @@
+//! Runs this process's node, and restarts the node when it joins or leaves a cluster.
+//!
+//! A node that joins another cluster or leaves its current cluster restarts with empty storage. The
+//! HTTP listeners and the Unix socket stay open while the node restarts. If other members remove
+//! the node from the cluster, the node does not restart and the process exits.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+use host::readiness;
+use host::service::{self, Ended, Handle, StartError};
+use node::Secret;
+use node::api::wire::{Health, MembershipAnswer, NodeState};
+use node::api::{ApiError, Credentials, Operation, Outcome, Unavailable};
+use node::metrics::{READY, gauge};
+
+use crate::backup::take::{Order, Pieces, take};
+use crate::bootstrap_status::{log_waiting, why_waiting};
+use crate::data_folder::DataFolder;
+use crate::last_seen::LastSeen;
+use crate::start::{self, Begun, Prepared, Running, ServeError, ServeSettings};
+use crate::world::{RealWorld, Reason};
+
+/// During shutdown, the server queries the node for each gateway's last-seen time. This is the
+/// timeout for that query.
+const NOTE_MAX: Duration = Duration::from_secs(1);
+
+type OnReady<'a> = dyn Fn(Running) -> LocalBoxFuture<'a, ()> + 'a;
+
+/// Manages the lifecycle of the node that runs in this process. A process can run several node
+/// instances one after another, but never two at the same time.
+#[derive(Clone)]
+pub struct Life {
+    settings: Arc<ServeSettings>,
+    current: Arc<Mutex<Option<Handle<RealWorld>>>>,
+    /// The reason why the node is not yet participating in its cluster.
+    reason: Arc<Mutex<Reason>>,
+    seen: Arc<LastSeen>,
+}
+
+impl Life {
+    /// Prepares to run a node with `settings`, but does not start the node yet.
+    pub fn new(settings: ServeSettings) -> Self {
+        let seen = Arc::new(LastSeen::read(&settings.data));
+        let (current, reason) = (Arc::default(), Arc::default());
+        Self { settings: Arc::new(settings), current, reason, seen }
+    }
+
+    fn current(&self) -> Option<Handle<RealWorld>> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn become_current(&self, handle: Option<Handle<RealWorld>>) {
+        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = handle;
+    }
+
+    /// Forwards an API call to whichever node instance is currently running. While no node is
+    /// running, most API calls fail with an "unavailable" error.
+    pub fn call(
+        &self,
+        credentials: Credentials,
+        operation: Operation,
+    ) -> BoxFuture<'static, Result<Outcome, ApiError>> {
+        let (life, current) = (self.clone(), self.current());
+        let calling = async move {
+            let Some(handle) = current else { return life.without_node(&credentials, &operation) };
+            let answer = handle.call(credentials, operation).await;
+            answer.map(|outcome| life.seen.complete(outcome))
+        };
+        calling.boxed()
+    }
+
+    /// Responds to an API call while no node is running.
+    fn without_node(
+        &self,
+        credentials: &Credentials,
+        operation: &Operation,
+    ) -> Result<Outcome, ApiError> {
+        let reason = self.reason.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (waits, board) = (reason.text(), &self.settings.cluster.discovery.board);
+        if matches!(operation, Operation::GetHealth) {
+            let state = NodeState::Forming;
+            let usual = || {
+                let why = why_waiting(&self.settings.cluster);
+                why.unwrap_or_else(|| readiness::reason(state).to_owned())
+            };
+            let reason = Some(waits).filter(|why| !why.is_empty()).unwrap_or_else(usual);
+            return Ok(Outcome::Health(Health { state, reason, ..Health::default() }));
+        }
+        if matches!(operation, Operation::GetMetrics) {
+            let help = "1 if the node is ready, as `/health` says, else 0.";
+            return Ok(Outcome::Metrics(vec![gauge(READY, help, 0.0)]));
+        }
+        let is_doubtful = !waits.is_empty();
+        // The node has not finished booting, so it cannot verify tokens yet. Only an operator on
+        // the local Unix socket is allowed to read the discovery status or to request a recovery.
+        if let (Operation::GetDiscovery, Credentials::Local) = (operation, credentials) {
+            return Ok(Outcome::Discovery(Box::new(board.info())));
+        }
+        if let (Operation::RecoverCluster { end_sessions }, Credentials::Local, true) =
+            (operation, credentials, is_doubtful)
+        {
+            reason.recover(*end_sessions);
+            let message = "This node goes on alone, unless a node with more data answers.";
+            return Ok(Outcome::Membership(MembershipAnswer {
+                state: "underway".to_owned(),
+                message: message.to_owned(),
+                node: self.settings.cluster.name.clone(),
+            }));
+        }
+        let why = if is_doubtful { Unavailable::Copied } else { Unavailable::Forming };
+        Err(ApiError::Unavailable(why))
+    }
+
+    /// Starts a backup. Returns `None` if no node is running.
+    pub fn back_up(
+        &self,
+        passphrase: Secret,
+        without_events: bool,
+    ) -> BoxFuture<'static, Option<Pieces>> {
+        let life = self.clone();
+        async move { life.start_backup(passphrase, without_events).await }.boxed()
+    }
+
+    async fn start_backup(&self, passphrase: Secret, without_events: bool) -> Option<Pieces> {
+        let ServeSettings { cluster, cluster_name, region, .. } = &*self.settings;
+        let setting = cluster.cookie.as_ref().map(|cookie| cookie.as_str());
+        let cookie = crate::cookies::current(&self.folder().ok()?, setting).ok()?;
+        let frozen = self.current()?.freeze().await?;
+        let order = Order {
+            passphrase,
+            without_events,
+            cookie,
+            cluster_name: cluster_name.clone(),
+            node: cluster.name.clone(),
+            region: region.clone(),
+        };
+        Some(take(frozen, order))
+    }
+
+    /// Runs the node, restarting it as needed, until the node fails or is removed from its cluster.
+    ///
+    /// * `ready`: a callback that is called each time the node becomes ready.
+    /// * Returns the folder to which the removed node's data was moved.
+    /// * Errors: the reason why the node cannot continue.
+    pub fn live<'a>(
+        &'a self,
+        prepared: Prepared,
+        ready: &'a OnReady<'a>,
+    ) -> LocalBoxFuture<'a, Result<PathBuf, ServeError>> {
+        self.supervise(prepared, ready).boxed_local()
+    }
+
+    async fn supervise(
+        &self,
+        mut prepared: Prepared,
+        ready: &OnReady<'_>,
+    ) -> Result<PathBuf, ServeError> {
+        // The discovery task is aborted when this function returns, because dropping a `JoinSet`
+        // aborts its tasks.
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(self.settings.cluster.discovery.clone().run());
+        loop {
+            let disk = prepared.disk().clone();
+            *self.reason.lock().unwrap_or_else(PoisonError::into_inner) = prepared.reason();
+            let begun = tokio::select! {
+                biased;
+                begun = start::begin(&self.settings, prepared) => begun,
+                never = log_waiting(&self.settings.cluster) => match never {},
+            };
+            let ended = match begun {
+                Ok(begun) => self.serve(begun, ready).await,
+                Err(ServeError::Start(StartError::Ended(ended))) => ended,
+                Err(error) => return Err(error),
+            };
+            if matches!(ended, Ended::Rejoin | Ended::Removed) {
+                let world = RealWorld::new(self.folder()?, self.settings.cluster.family);
+                service::carry_frames(&world, &disk).map_err(StartError::Form)?;
+            }
+            // Close the storage explicitly. A background task of the stopped node might still hold
+            // a handle to the storage, so dropping `disk` is not enough. The restarted node will
+            // open its own handle to the storage.
+            tokio::task::spawn_blocking(move || disk.close()).await.ok();
+            match ended {
+                Ended::Failed(text) => return Err(ServeError::Failed(text)),
+                Ended::Rejoin => drop(self.folder()?.set_aside("pre-join")?),
+                // The node restarts with its existing storage.
+                Ended::Again | Ended::Recover | Ended::Merge => {}
+                Ended::Removed => {
+                    if let Some(aside) = self.set_aside()? {
+                        return Ok(aside);
+                    }
+                }
+            }
+            prepared = start::prepare(&self.settings)?;
+        }
+    }
+
+    /// Runs a node until it stops, and returns the reason why it stopped.
+    async fn serve(&self, begun: Begun, ready: &OnReady<'_>) -> Ended {
+        let handle = begun.handle.clone();
+        self.become_current(Some(handle.clone()));
+        let serving = async {
+            ready(begun.ready().await).await;
+            self.seen.keep(&handle).await;
+        };
+        let ended = tokio::select! {
+            biased;
+            ended = handle.ended() => ended,
+            () = serving => Ended::Failed("the node serves no more".to_owned()),
+        };
+        handle.stop().await;
+        self.become_current(None);
+        ended
+    }
+
+    fn folder(&self) -> Result<DataFolder, ServeError> {
+        Ok(DataFolder::open(&self.settings.data)?)
+    }
+
+    /// Archives the data of a node that is no longer a member of its cluster.
+    ///
+    /// * The return value tells the caller whether to exit. `Some(path)` means that the node was
+    ///   removed from the cluster and the process must exit. `path` is the folder to which the
+    ///   node's data was moved. `None` means that the node left voluntarily (`tern cluster leave`),
+    ///   and the process continues as a standalone node.
+    fn set_aside(&self) -> Result<Option<PathBuf>, ServeError> {
+        let folder = self.folder()?;
+        let world = RealWorld::new(self.folder()?, self.settings.cluster.family);
+        let noted = service::note_removal(&world);
+        let goes_on = noted.map_err(|error| ServeError::Start(error.into()))?;
+        let aside = folder.set_aside("removed")?;
+        tracing::info!(to = %aside.display(), "the data of the former cluster is set aside");
+        Ok(Some(aside).filter(|_| !goes_on))
+    }
+
+    /// Prepares the node for a graceful shutdown (see [`Handle::drain`]). Does nothing if no node
+    /// is running.
+    pub fn drain(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(handle) = self.current() {
+                handle.drain().await;
+                // Use a timeout, because a node without a quorum might never respond.
+                let _ = tokio::time::timeout(NOTE_MAX, self.seen.note(&handle)).await;
+            }
+        })
+    }
+
+    /// Stops this process's node if it is running.
+    pub fn stop(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(handle) = self.current() {
+                handle.stop().await;
+            }
+        })
+    }
+}

@@ -1,0 +1,237 @@
+//! Implements the [`World`] trait for production, using tokio, real sockets, and the operating
+//! system's clocks and random number generator.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use clock::{Instant, Now};
+use cluster::rotation::{Report, Step};
+use host::peer::CookieKeys;
+use host::world::{Kept, World};
+use openraft_rt_tokio::TokioRuntime;
+use tokio::net::TcpStream;
+use zeroize::Zeroizing;
+
+use crate::cookies::Cookies;
+use crate::data_folder::DataFolder;
+use crate::disk::FileDisk;
+use crate::listeners::{Door, TcpConnection, TcpListenerBound};
+use crate::partition::LinkFilter;
+use crate::system_clock::SystemClock;
+use crate::udp::UdpSocketBound;
+
+/// Receive buffer size of each UDP socket for gateways, in bytes. The buffer is large enough to
+/// absorb a burst of datagrams.
+pub(crate) const UDP_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+/// The TCP listen backlog: the maximum number of connections waiting to be accepted.
+const BACKLOG: u32 = 1024;
+
+/// The production environment of a node: real sockets, files and clocks. All clones of this value
+/// share the same monotonic clock.
+#[derive(Clone, Debug)]
+pub struct RealWorld {
+    clock: SystemClock,
+    folder: Option<Arc<DataFolder>>,
+    family: Family,
+    reason: Reason,
+    doors: Arc<[Door]>,
+    gateways: Arc<[SocketAddr]>,
+    cookies: Option<Arc<Cookies>>,
+    link_filter: Option<Arc<LinkFilter>>,
+}
+
+/// A message that explains why a node is not yet participating in its cluster. The message is empty
+/// if there is nothing to report. All clones of this value share the same message.
+#[derive(Clone, Debug, Default)]
+pub struct Reason(Arc<Mutex<Waiting>>);
+
+#[derive(Debug, Default)]
+struct Waiting {
+    text: String,
+    /// See [`World::told_to_recover`].
+    recover: Option<bool>,
+}
+
+impl Reason {
+    /// Returns the message that explains why the node is waiting.
+    pub fn text(&self) -> String {
+        self.waiting().text.clone()
+    }
+
+    /// Tells the node to stop waiting for the other members of its cluster, and to recover as a
+    /// single-node cluster.
+    ///
+    /// * `end_sessions`: whether to end all device sessions, so that every device must activate
+    ///   again.
+    pub fn recover(&self, end_sessions: bool) {
+        self.waiting().recover = Some(end_sessions);
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The IP version to use for connections between nodes (the `node.proto_dist` setting).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Family {
+    /// IPv4, selected by the value `inet_tcp`.
+    #[default]
+    V4,
+    /// IPv6, selected by the value `inet6_tcp`.
+    V6,
+}
+
+impl RealWorld {
+    /// Creates a `RealWorld` whose monotonic clock starts at zero now.
+    ///
+    /// * `folder`: the data folder in which the node stores its secret keys.
+    #[must_use]
+    pub fn new(folder: DataFolder, family: Family) -> Self {
+        Self { folder: Some(Arc::new(folder)), ..Self::without_folder_over(family) }
+    }
+
+    /// Creates a `RealWorld` without a data folder, for callers that need only sockets and a clock.
+    #[must_use]
+    pub fn without_folder() -> Self {
+        Self::without_folder_over(Family::V4)
+    }
+
+    /// Creates a `RealWorld` without a data folder. Host names are resolved only to addresses of
+    /// the given IP version.
+    #[must_use]
+    pub fn without_folder_over(family: Family) -> Self {
+        let (reason, doors) = (Reason::default(), Arc::default());
+        Self {
+            clock: SystemClock::start(),
+            folder: None,
+            family,
+            reason,
+            doors,
+            gateways: Arc::default(),
+            cookies: None,
+            link_filter: None,
+        }
+    }
+
+    /// Sets the additional MQTT listeners (TLS and WebSocket).
+    #[must_use]
+    pub fn with_doors(self, doors: &[Door]) -> Self {
+        Self { doors: doors.into(), ..self }
+    }
+
+    /// Names all addresses for gateways, so that `[::]` can leave IPv4 to another one of them.
+    #[must_use]
+    pub fn with_gateways(self, addresses: &[SocketAddr]) -> Self {
+        Self { gateways: addresses.into(), ..self }
+    }
+
+    /// Enables the node to take part in rotating the cluster cookie.
+    #[must_use]
+    pub fn with_cookies(self, cookies: Cookies) -> Self {
+        Self { cookies: Some(Arc::new(cookies)), ..self }
+    }
+
+    /// Lets a simulated partition block the connections that the node opens to its peers.
+    #[must_use]
+    pub fn with_link_filter(self, filter: LinkFilter) -> Self {
+        Self { link_filter: Some(Arc::new(filter)), ..self }
+    }
+
+    /// Returns the reason why the node is not yet participating in its cluster.
+    pub fn reason(&self) -> Reason {
+        self.reason.clone()
+    }
+}
+
+/// Returns 32 random bytes from the operating system.
+pub fn draw() -> [u8; 32] {
+    let mut seed = [0; 32];
+    getrandom::fill(&mut seed).expect("without the system's randomness nothing is safe");
+    seed
+}
+
+impl World for RealWorld {
+    type Runtime = TokioRuntime;
+    type Datagrams = UdpSocketBound;
+    type Listener = TcpListenerBound;
+    type Disk = FileDisk;
+
+    fn now(&self) -> Now {
+        self.clock.now()
+    }
+
+    async fn sleep_until(&self, at: Instant) {
+        self.clock.sleep_until(at).await;
+    }
+
+    fn seed(&self) -> [u8; 32] {
+        draw()
+    }
+
+    async fn bind_datagrams(&self, address: SocketAddr) -> io::Result<UdpSocketBound> {
+        UdpSocketBound::bind(address, &self.gateways)
+    }
+
+    async fn bind_listener(&self, address: SocketAddr) -> io::Result<TcpListenerBound> {
+        let socket = match address {
+            SocketAddr::V4(_) => tokio::net::TcpSocket::new_v4()?,
+            SocketAddr::V6(_) => tokio::net::TcpSocket::new_v6()?,
+        };
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(BACKLOG).map(TcpListenerBound::new)
+    }
+
+    async fn bind_mqtt(&self, index: usize, address: SocketAddr) -> io::Result<TcpListenerBound> {
+        let mut listener = self.bind_listener(address).await?;
+        if let Some(door) = index.checked_sub(1).and_then(|index| self.doors.get(index)) {
+            listener.wrap(door.wrapping.clone());
+        }
+        Ok(listener)
+    }
+
+    async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
+        let all = tokio::net::lookup_host(address).await?;
+        let wanted = |one: &SocketAddr| one.is_ipv6() == (self.family == Family::V6);
+        Ok(all.filter(wanted).collect())
+    }
+
+    async fn connect(&self, address: SocketAddr) -> io::Result<TcpConnection> {
+        let mut link = self.link_filter.as_ref().map(|filter| Box::new(filter.link_to(address)));
+        if let Some(link) = &mut link {
+            link.up().await;
+        }
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        Ok(TcpConnection::plain(stream).over(link))
+    }
+
+    fn kept(&self, what: Kept) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+        self.folder.as_ref().map_or(Ok(None), |folder| folder.kept(what))
+    }
+
+    fn keep(&self, what: Kept, bytes: Option<&[u8]>) -> io::Result<()> {
+        let missing = || io::Error::other("there is no data folder");
+        self.folder.as_ref().ok_or_else(missing)?.keep(what, bytes)
+    }
+
+    fn cookie_keys(&self) -> Option<CookieKeys> {
+        self.cookies.as_ref()?.keys()
+    }
+
+    async fn turn_cookie(&self, step: Step) -> Result<Report, String> {
+        let cookies = self.cookies.clone().ok_or("there is no data folder")?;
+        let turned = tokio::task::spawn_blocking(move || cookies.turn(&step));
+        turned.await.map_err(|error| error.to_string())?
+    }
+
+    fn explain(&self, why: &str) {
+        why.clone_into(&mut self.reason.waiting().text);
+    }
+
+    fn told_to_recover(&self) -> Option<bool> {
+        self.reason.waiting().recover
+    }
+}

@@ -1,0 +1,18 @@
+//! TLS for servers and clients, on rustls: PEM files, the certificates that all listeners share and
+//! their renewal, and which servers this program trusts.
+
+mod client;
+mod expiry;
+mod pem;
+mod renewal;
+mod server;
+
+use std::time::Duration;
+
+pub use client::{client_config, explain};
+pub use expiry::Expiry;
+pub use pem::{certificates, unreadable};
+pub use server::{BadFile, Failures, NOT_TLS, Tls, TlsFiles, begins_with_tls, common_name};
+
+/// Combined timeout for the TLS and WebSocket handshakes of a connection.
+pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);

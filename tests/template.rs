@@ -1,0 +1,37 @@
+//! Renders a page of the manual from a template, and compares it with the file in `docs/`. Each
+//! `{{name}}` line in a template is a placeholder for text that is generated from the code. The
+//! crates `rest` and `runtime` include this file.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+#[path = "page.rs"]
+mod page;
+
+const COMMAND: &str = concat!("cargo test -p ", env!("CARGO_PKG_NAME"), " --lib manual");
+
+/// Renders a manual page from a template, and checks that the result matches the file `name` in
+/// `docs/`.
+///
+/// * `template`: the path of the template, relative to the crate's folder.
+/// * `part`: a callback that receives the name of a `{{placeholder}}` and returns the replacement
+///   text.
+pub(crate) fn hold(name: &str, template: &str, mut part: impl FnMut(&str) -> String) {
+    let mut made = String::new();
+    for line in read(template).lines() {
+        let named = line.strip_prefix("{{").and_then(|line| line.strip_suffix("}}"));
+        made.push_str(named.map_or_else(|| line.to_owned(), &mut part).trim_end());
+        made.push('\n');
+    }
+    let from = format!("src/{}/{template}", env!("CARGO_PKG_NAME"));
+    writeln!(made, "\n<!-- Made from {from} and the code by `TERN_BLESS=1 {COMMAND}`. -->")
+        .unwrap();
+    page::hold(name, &made, COMMAND);
+}
+
+/// Reads a file in this package. The file is read when the test runs, so editing a template does
+/// not require a rebuild.
+pub(crate) fn read(path: &str) -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
+    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
