@@ -139,7 +139,7 @@ that --config names. The environment (TERN_LISTEN__HTTP=127.0.0.1:8080) override
 --set NAME=VALUE overrides both. The file is TOML, or has NAME = VALUE lines without quotes.
 "
     .to_owned();
-    for (name, default, meaning) in NAMES {
+    for &(name, default, meaning) in NAMES {
         text.push_str(&format!("\n  {name:<24}   {meaning}"));
         if !default.is_empty() {
             text.push_str(&format!(" [default:{TIED}{default}]"));

@@ -124,7 +124,7 @@ pub(super) fn run(args: &ServeArgs, data: Option<&Path>) -> Result<ExitCode, Cli
         Signals::install().map_err(|error| CliError::Serve(format!("signals: {error}")))?;
     let config = await_network(&args.source(data)?);
     let config = config.map_err(|error| CliError::Usage(error.to_string()))?;
-    start_logging(&config.log_level)?;
+    start_logging(&config.serve.log_level)?;
     config.remarks.iter().for_each(|remark| tracing::warn!("{remark}"));
     raise_file_limit();
     runtime()?.block_on(serve(&config, &signals, args.until_stdin_ends))
@@ -198,7 +198,7 @@ async fn serve(
     // Open the storage first, because opening fails if another process is using the data folder.
     let prepared = runtime::prepare(&config.serve)
         .map_err(|error| CliError::Serve(explained(&error, config)))?;
-    if let Some(tls) = &config.tls {
+    if let Some(tls) = &config.serve.tls {
         tls.watch().map_err(|error| CliError::Serve(format!("no thread for TLS: {error}")))?;
     }
     let life = Life::new(config.serve.clone());
@@ -208,9 +208,9 @@ async fn serve(
             .with_backups(move |passphrase, bare| for_backups.back_up(passphrase, bare));
     let settings = HttpSettings {
         listen: vec![config.serve.http],
-        https: config.https.zip(config.tls.clone()),
+        https: config.serve.https.zip(config.serve.tls.clone()),
         socket: Some(prepared.folder().path().join(SOCKET)),
-        connections_max: config.http_connections_max,
+        connections_max: config.serve.http_connections_max,
         ..HttpSettings::default()
     };
     let http = HttpServer::start(node.clone(), settings).await;
@@ -246,7 +246,7 @@ async fn serve(
 fn explained_http(error: &HttpError, config: &Config) -> CliError {
     let advice = match error {
         HttpError::Bind { address, source } => {
-            let is_https = config.https == Some(*address);
+            let is_https = config.serve.https == Some(*address);
             let setting = if is_https { "listen.https" } else { "listen.http" };
             bind_advice("tcp", *address, setting, source)
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use host::forming::Beginning;
 use node::api::wire::DiscoveryAttempt;
 
-use crate::start::ClusterSettings;
+use crate::config::ClusterSettings;
 
 /// The pause before the first log line. Nodes that start together meet sooner. Each further pause
 /// is twice as long.

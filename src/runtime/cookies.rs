@@ -18,8 +18,9 @@ use host::forming::Beginning;
 use host::peer::CookieKeys;
 use zeroize::Zeroizing;
 
+use crate::config::ClusterSettings;
 use crate::data_folder::{DataError, DataFolder, read_cookie, read_secret, write_secret};
-use crate::start::{ClusterSettings, cookie_key};
+use crate::start::cookie_key;
 use crate::world::draw;
 
 /// Name of the file that stores the state of the cluster cookie rotation.

@@ -18,9 +18,9 @@ pub mod listeners;
 mod local_node;
 #[cfg(test)]
 mod manual;
+mod node_config;
 mod partition;
 mod port_owner;
-mod settings;
 mod start;
 pub mod start_error;
 mod supervisor;
@@ -28,9 +28,10 @@ mod system_clock;
 pub mod udp;
 pub mod world;
 
+pub use config::ServeSettings;
 pub use host::service::MERGING;
 pub use local_node::LocalNode;
 pub use partition::{LinkFilter, Partition};
-pub use start::{ClusterSettings, Prepared, Running, ServeError, ServeSettings, prepare, start};
+pub use start::{Prepared, Running, ServeError, prepare, start};
 pub use supervisor::Life;
 pub use system_clock::SystemClock;

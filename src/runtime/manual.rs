@@ -15,7 +15,7 @@ fn variable(name: &str) -> String {
 
 fn settings() -> String {
     let mut table = "| Name | Environment | Default | Meaning |\n|---|---|---|---|\n".to_owned();
-    for (name, default, meaning) in NAMES {
+    for &(name, default, meaning) in NAMES {
         let default = if default.is_empty() { String::new() } else { format!("`{default}`") };
         let variable = variable(name);
         writeln!(table, "| `{name}` | `{variable}` | {default} | {meaning} |").unwrap();

@@ -2,122 +2,34 @@
 //! opened. The node then joins a cluster or creates a new one. Finally, startup waits until the
 //! node can serve traffic.
 
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use host::forming::Beginning;
 use host::peer::CookieKey;
-use host::service::{self, Handle, Membership, PeerSettings, Settings, StartError};
+use host::service::{self, Handle, PeerSettings, Settings, StartError};
 use host::storage::StorageError;
-use lorawan::NetId;
-use mac::{ChannelSet, MacConfig};
-use node::api::wire::{Health, Listen, NodeInfo, NodeState};
-use node::api::{ApiSettings, Credentials, Operation, Outcome};
-use node::broker::BrokerConfig;
-use node::rules::Rules;
-use node::vault::Vault;
-use node::{Config, Founding, Secret};
+use node::api::wire::{Health, NodeState};
+use node::api::{Credentials, Operation, Outcome};
 use sha2::{Digest as _, Sha256};
-use store::model::{PasswordHash, Tenant, User};
-use store::{Id, NodeId};
+use store::Id;
 use zeroize::Zeroizing;
 
+use crate::config::ServeSettings;
 use crate::cookies::Cookies;
 use crate::data_folder::{DataError, DataFolder};
-use crate::discovery::Discovery;
 use crate::disk::{FileDisk, NoRoom, has_room_to_begin};
-use crate::listeners::MqttOptions;
 use crate::local_node::LocalNode;
+use crate::node_config::{admin, node_config};
 use crate::partition::LinkFilter;
-use crate::world::{Family, RealWorld, Reason, draw};
+use crate::world::{RealWorld, Reason, draw};
 
-/// ID of the data key, which is used to encrypt the keys held in storage. Each encrypted key
-/// records the ID of the data key that is needed to decrypt it.
-const DATA_KEY: u32 = 1;
 /// Interval at which a starting node is polled for readiness.
 const READY_POLL: Duration = Duration::from_millis(2);
 /// How long a starting node waits before it first logs why it is not ready. The delay doubles after
 /// each message.
 const TELL_EVERY: Duration = Duration::from_secs(10);
-
-/// A node's settings, as loaded by `tern serve`.
-#[derive(Clone, Debug)]
-pub struct ServeSettings {
-    /// Path of the data folder.
-    pub data: PathBuf,
-    /// UDP addresses on which the node receives datagrams from gateways.
-    pub gateways: Vec<SocketAddr>,
-    /// TCP address on which the MQTT broker listens.
-    pub mqtt: SocketAddr,
-    /// Additional listeners and options for the MQTT broker.
-    pub mqtt_options: MqttOptions,
-    /// TCP address on which the web layer listens. The web layer binds the HTTP socket; the node
-    /// uses this address only in its status information.
-    pub http: SocketAddr,
-    /// Maximum number of simultaneous MQTT connections.
-    pub connections_max: usize,
-    /// Default region for new device profiles, such as `EU868`. Empty if there is none.
-    pub region: String,
-    /// Default uplink channels for new device profiles in regions with a fixed channel plan.
-    pub channels: Option<ChannelSet>,
-    /// NetID of the network.
-    pub net_id: NetId,
-    /// The deduplication window, during which the node collects copies of an uplink.
-    pub dedup: Duration,
-    /// Extra delay after the deduplication window has closed, so that an application has time to
-    /// respond to the uplink with a downlink.
-    pub downlink_wait: Duration,
-    /// The node must send a downlink to the gateway at least this long before the device's receive
-    /// window opens.
-    pub gateway_delay: Duration,
-    /// Maximum time for which a persistent MQTT session is kept after its client disconnects, in
-    /// seconds.
-    pub session_expiry_s: u32,
-    /// Name of the cluster. The key that secures connections between nodes is derived from the
-    /// cluster name and the cluster cookie.
-    pub cluster_name: String,
-    /// A cluster member is considered down if no message has been received from it for this long.
-    pub ticktime: Duration,
-    /// The node's cluster membership settings.
-    pub cluster: ClusterSettings,
-    /// Disk space in bytes that the node preallocates as an emergency reserve, in case the disk
-    /// fills up.
-    pub reserve_bytes: u64,
-    /// Maximum total size, in bytes, of the uplinks that are buffered while there is no quorum. The
-    /// buffer is held in memory and mirrored on disk.
-    pub hold_bytes: usize,
-    /// Whether to require a backup copy of each uncommitted uplink. With this option, a node that
-    /// has no quorum acknowledges an uplink only after two nodes have stored it on disk.
-    pub needs_second: bool,
-    /// The rules that govern the node's behavior in its cluster.
-    pub rules: Rules,
-}
-
-/// A node's cluster membership settings.
-#[derive(Clone, Debug)]
-pub struct ClusterSettings {
-    /// Name of the node, like `tern@host`.
-    pub name: String,
-    /// Candidate addresses on which the node listens for connections from other nodes. The node
-    /// binds to the first address in this list that is not in use.
-    pub listen: Vec<SocketAddr>,
-    /// The address that other nodes use to connect to this node. Port 0 in this address stands for
-    /// the port that the node actually listens on.
-    pub address: String,
-    /// The IP version to use for connections between nodes.
-    pub family: Family,
-    /// The cluster cookie (the shared secret), or `None` to read the cookie from the data folder.
-    pub cookie: Option<Zeroizing<String>>,
-    /// The path of `~/.erlang.cookie`, whose cookie a node takes if it has no other.
-    pub erlang_cookie: Option<PathBuf>,
-    /// Determines how a node without stored data joins an existing cluster or creates a new one.
-    pub beginning: Beginning,
-    /// Configuration for discovering other nodes.
-    pub discovery: Discovery,
-}
 
 /// The reason why a node failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -279,7 +191,7 @@ pub(crate) async fn begin(
             board: settings.cluster.discovery.board.clone(),
             region: settings.region.clone(),
         },
-        node: Box::new(move |membership| node_config(&own, &data, membership, admin)),
+        node: Box::new(move |membership| node_config(own, &data, membership, admin)),
         raft: host::raft::Settings { witness, ..host::raft::Settings::default() },
     };
     let handle = service::start(world, disk, settings).await?;
@@ -335,101 +247,4 @@ pub(crate) fn cookie_key(cookie: &str, cluster_name: &str) -> CookieKey {
     let mut salt = [0; 16];
     salt.copy_from_slice(&digest[..16]);
     CookieKey::new(host::password::derive(cookie.as_bytes(), &salt))
-}
-
-/// Creates the initial admin user, which is stored only if this node founds a cluster. This
-/// function is as slow as a login, because it hashes the password.
-fn admin(password: Option<&Zeroizing<String>>) -> User {
-    let [salt, id, ..] = halves();
-    let phc = password.map_or_else(String::new, |password| {
-        host::password::hash(&Secret::new(password.to_string()), &salt)
-    });
-    User {
-        id: Id::from_random(id),
-        email: "admin".into(),
-        note: "made with the cluster".into(),
-        is_admin: true,
-        is_active: true,
-        password: PasswordHash::Phc(phc),
-        generation: 0,
-        created_at: clock::WallTime::UNIX_EPOCH,
-        updated_at: clock::WallTime::UNIX_EPOCH,
-    }
-}
-
-fn halves() -> [[u8; 16]; 2] {
-    let seed = draw();
-    let mut halves = [[0; 16]; 2];
-    for (half, bytes) in halves.iter_mut().zip(seed.chunks_exact(16)) {
-        half.copy_from_slice(bytes);
-    }
-    halves
-}
-
-fn node_config(
-    settings: &ServeSettings,
-    data: &Path,
-    membership: &Membership,
-    admin: User,
-) -> Config {
-    let raft_id = NodeId(membership.raft_id);
-    let [id, _] = halves();
-    let tenant = Tenant {
-        id: Id::from_random(id),
-        name: "tern".into(),
-        description: "made with the cluster".into(),
-        can_have_gateways: true,
-        ..Tenant::default()
-    };
-    let mut mac = MacConfig::new(raft_id, settings.net_id);
-    mac.dedup = settings.dedup;
-    mac.downlink_wait = settings.downlink_wait;
-    mac.gateway_delay = settings.gateway_delay;
-    mac.hold_bytes = settings.hold_bytes;
-    mac.needs_second = settings.needs_second;
-    let mut broker = BrokerConfig::new(raft_id);
-    broker.session_expiry_s = settings.session_expiry_s;
-    broker.divides_routes = settings.mqtt_options.divides_routes;
-    broker.anonymous.clone_from(&settings.mqtt_options.anonymous);
-    broker.connection.max_keep_alive_secs = settings.mqtt_options.keep_alive_max_s;
-    let api = ApiSettings {
-        region: settings.region.clone(),
-        channels: settings.channels,
-        net_id: settings.net_id,
-        mqtt_port: settings.mqtt.port(),
-    };
-    let listen = Listen {
-        gateways: settings.gateways.iter().map(ToString::to_string).collect(),
-        mqtt: settings.mqtt.to_string(),
-        http: settings.http.to_string(),
-        mqtt_port: settings.mqtt.port(),
-    };
-    let info = NodeInfo {
-        version: env!("CARGO_PKG_VERSION").into(),
-        node_id: raft_id.0,
-        region: settings.region.clone(),
-        listen,
-        data: data.display().to_string(),
-        ..NodeInfo::default()
-    };
-    let founding = membership.founds.map(|cluster_id| Founding {
-        cluster_id: Some(cluster_id),
-        founders: membership.founders.clone(),
-        cluster_name: settings.cluster_name.clone(),
-        admin,
-        tenant,
-    });
-    Config {
-        node: raft_id,
-        plate: membership.plate.clone(),
-        vault: Vault::new(DATA_KEY, &membership.data_key),
-        listeners: u8::try_from(settings.gateways.len()).unwrap_or(u8::MAX),
-        mac,
-        broker,
-        api,
-        founding,
-        info,
-        ticktime: settings.ticktime,
-        rules: settings.rules,
-    }
 }

@@ -19,9 +19,10 @@ use node::metrics::{READY, gauge};
 
 use crate::backup::take::{Order, Pieces, take};
 use crate::bootstrap_status::{log_waiting, why_waiting};
+use crate::config::ServeSettings;
 use crate::data_folder::DataFolder;
 use crate::last_seen::LastSeen;
-use crate::start::{self, Begun, Prepared, Running, ServeError, ServeSettings};
+use crate::start::{self, Begun, Prepared, Running, ServeError};
 use crate::world::{RealWorld, Reason};
 
 /// During shutdown, the server queries the node for each gateway's last-seen time. This is the

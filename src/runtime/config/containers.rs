@@ -27,7 +27,7 @@ impl Source {
         &mut self,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<(), ConfigError> {
-        let mut found: Vec<(&str, &str, String)> = Vec::new();
+        let mut found: Vec<(&str, &'static str, String)> = Vec::new();
         found.extend(ALIASES.iter().filter_map(|(name, to)| Some((*name, *to, variable(name)?))));
         let is_trial = variable("MIX_ENV").is_some_and(|mode| ["dev", "test"].contains(&&*mode));
         if variable("NODE_DNS").is_some() && !is_trial {
@@ -42,9 +42,9 @@ impl Source {
         // If the user has set `listen.peers`, ignore the peer port range in `DIST_MIN` and
         // `DIST_MAX`. Tern's container image always sets a default port range in those two
         // variables, and this default must not override the user's port.
-        let has_ports = !self.is_default("listen.peers");
+        let has_ports = !self.value("listen.peers").is_default();
         found.retain(|(name, to, _)| {
-            self.is_default(to) && !(has_ports && name.starts_with("DIST_"))
+            self.value(to).is_default() && !(has_ports && name.starts_with("DIST_"))
         });
         found.into_iter().try_for_each(|(name, to, value)| self.add(name, to, unquoted(to, value)))
     }

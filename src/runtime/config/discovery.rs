@@ -14,7 +14,8 @@ use host::forming::Beginning;
 use node::reading::{duration, yes_or_no};
 use zeroize::Zeroizing;
 
-use super::{ConfigError, Source, items, number};
+use super::parse::{items, number};
+use super::{ConfigError, Value, Values};
 use crate::discovery::dns::Dns;
 use crate::discovery::etcd::Etcd;
 use crate::discovery::fetch::{Origin, Trust};
@@ -100,7 +101,7 @@ fn crowded<'a>(
     (addresses.len() > names.len()).then(|| (addresses.len().min(SEEDS_MAX), addresses))
 }
 
-impl Source {
+impl Values<'_> {
     /// Parses the settings for discovering other nodes, and for founding or joining a cluster when
     /// the node has no stored data.
     pub(super) fn discovery(
@@ -108,24 +109,26 @@ impl Source {
         ports: PeerPorts,
         family: Family,
     ) -> Result<(Beginning, Discovery), ConfigError> {
-        if let Some(master) = ["cluster.join", "db_master"].into_iter().find(|one| self.has(one)) {
+        if let Some(master) =
+            [self.cluster_join, self.db_master].into_iter().find(|one| one.is_set())
+        {
             let target =
                 |one: &str| Ok(peer(one, ports.configured)?.with_offset(one, ports.offset));
-            let targets = self.read(master, |text| list(text, target))?;
+            let targets = master.read(|text| list(text, target))?;
             return Ok((Beginning::Join(targets.concat()), Discovery::default()));
         }
-        let seeds = self.read("cluster.static.seeds", |text| {
+        let seeds = self.cluster_static_seeds.read(|text| {
             items(text).map(|one| peer(one, ports.configured)).collect::<Result<Vec<_>, _>>()
         })?;
-        let refuse = |why: String| self.read("cluster.discovery", |_| Err(why));
-        let (kind, source, provider) = match &*self.text("cluster.discovery").to_lowercase() {
+        let refuse = |why: String| self.cluster_discovery.read(|_| Err(why));
+        let (kind, source, provider) = match &*self.cluster_discovery.text.to_lowercase() {
             "off" | "manual" => return Ok((Beginning::Alone, Discovery::default())),
             "static" if seeds.is_empty() => {
                 return refuse("static discovery needs cluster.static.seeds".to_owned());
             }
             "static" => {
-                let board = Board::new("static", self.text("cluster.static.seeds").to_owned());
-                let named = items(self.text("cluster.static.seeds")).zip(seeds.iter().cloned());
+                let board = Board::new("static", self.cluster_static_seeds.text.to_owned());
+                let named = items(self.cluster_static_seeds.text).zip(seeds.iter().cloned());
                 let beginning = match crowded(named) {
                     Some((expect, addresses)) => {
                         board.post(Ok(Finding { addresses, obstacle: None }));
@@ -135,7 +138,7 @@ impl Source {
                         // With a list that is too long, each node would found a cluster alone.
                         let check =
                             |_: &str| SeedList::new(seeds.clone()).map_err(|e| e.to_string());
-                        self.read("cluster.static.seeds", check)?;
+                        self.cluster_static_seeds.read(check)?;
                         Beginning::Seeds(seeds)
                     }
                 };
@@ -156,7 +159,7 @@ impl Source {
                 return refuse(format!("`{text}` is none of off, static, mcast, dns, etcd, k8s"));
             }
         };
-        let expect = self.read("cluster.expect", |text| match text {
+        let expect = self.cluster_expect.read(|text| match text {
             // etcd lets only one node create the cluster, so no majority is needed and
             // `cluster.expect` defaults to 1.
             "" => Ok(if kind == "etcd" { 1 } else { EXPECT_DEFAULT }),
@@ -170,20 +173,20 @@ impl Source {
 
     fn mcast(&self) -> Result<Mcast, ConfigError> {
         Ok(Mcast {
-            group: self.read("cluster.mcast.addr", |text| {
+            group: self.cluster_mcast_addr.read(|text| {
                 let group = text.parse().ok().filter(Ipv4Addr::is_multicast);
                 group.ok_or(format!("`{text}` is no IPv4 multicast address like 239.192.0.1"))
             })?,
-            ports: self.read("cluster.mcast.ports", |text| {
+            ports: self.cluster_mcast_ports.read(|text| {
                 let port = |one: &str| number(one).ok().filter(|port: &u16| *port != 0);
                 list(text, |one| port(one).ok_or(format!("`{one}` is no port")))
             })?,
-            interface: self.read("cluster.mcast.iface", |text| {
+            interface: self.cluster_mcast_iface.read(|text| {
                 text.parse()
                     .map_err(|_| format!("`{text}` is not the IPv4 address of an interface"))
             })?,
-            ttl: self.read("cluster.mcast.ttl", number)?,
-            loops: self.read("cluster.mcast.loop", |text| match &*text.to_lowercase() {
+            ttl: self.cluster_mcast_ttl.read(number)?,
+            loops: self.cluster_mcast_loop.read(|text| match &*text.to_lowercase() {
                 "on" => Ok(true),
                 "off" => Ok(false),
                 _ => yes_or_no(text).ok_or(format!("`{text}` is neither on nor off")),
@@ -199,7 +202,7 @@ impl Source {
             address.map_err(|_| format!("`{text}` is not an address like 10.0.0.2 or 10.0.0.2:53"))
         };
         Ok(Dns {
-            name: self.read("cluster.dns.name", |text| match Name::from_str_relaxed(text) {
+            name: self.cluster_dns_name.read(|text| match Name::from_str_relaxed(text) {
                 _ if text.is_empty() => Err("discovery by dns needs this name".to_owned()),
                 _ if text.contains("$(") => Err(format!(
                     "`{text}` has a variable that was not replaced: in a pod, list that variable \
@@ -208,47 +211,45 @@ impl Source {
                 Ok(_) => Ok(text.to_owned()),
                 Err(_) => Err(format!("`{text}` is no DNS name")),
             })?,
-            record: self.read("cluster.dns.type", |text| {
-                match (&*text.to_lowercase(), family) {
-                    ("", _) | ("a", Family::V4) | ("aaaa", Family::V6) => Ok(usual),
-                    ("srv", _) => Ok(RecordType::SRV),
-                    ("a" | "aaaa", _) => Err(format!("`{text}` does not fit node.proto_dist")),
-                    _ => Err(format!("`{text}` is none of a, aaaa, srv")),
-                }
+            record: self.cluster_dns_type.read(|text| match (&*text.to_lowercase(), family) {
+                ("", _) | ("a", Family::V4) | ("aaaa", Family::V6) => Ok(usual),
+                ("srv", _) => Ok(RecordType::SRV),
+                ("a" | "aaaa", _) => Err(format!("`{text}` does not fit node.proto_dist")),
+                _ => Err(format!("`{text}` is none of a, aaaa, srv")),
             })?,
             target_record: usual,
-            servers: self.read("cluster.dns.server", |text| items(text).map(server).collect())?,
+            servers: self.cluster_dns_server.read(|text| items(text).map(server).collect())?,
             ports: ports.discovered(),
         })
     }
 
     fn etcd(&self) -> Result<Etcd, ConfigError> {
-        let given = |name: &str| self.has(name).then(|| self.text(name).to_owned());
-        let identity = match (given("cluster.etcd.ssl.certfile"), given("cluster.etcd.ssl.keyfile"))
-        {
-            (None, None) => None,
-            (Some(certificate), key) => Some((certificate.clone(), key.unwrap_or(certificate))),
-            (None, Some(_)) => self.read("cluster.etcd.ssl.keyfile", |_| {
-                Err("a key needs its certificate in cluster.etcd.ssl.certfile".to_owned())
-            })?,
-        };
-        let trust = Trust { ca_file: given("cluster.etcd.ssl.cacertfile"), identity };
-        let password = Zeroizing::new(self.text("cluster.etcd.password").to_owned());
-        let prefix = self.text("cluster.etcd.prefix").trim_end_matches('/');
+        let given = |value: Value<'_>| value.is_set().then(|| value.text.to_owned());
+        let identity =
+            match (given(self.cluster_etcd_ssl_certfile), given(self.cluster_etcd_ssl_keyfile)) {
+                (None, None) => None,
+                (Some(certificate), key) => Some((certificate.clone(), key.unwrap_or(certificate))),
+                (None, Some(_)) => self.cluster_etcd_ssl_keyfile.read(|_| {
+                    Err("a key needs its certificate in cluster.etcd.ssl.certfile".to_owned())
+                })?,
+            };
+        let trust = Trust { ca_file: given(self.cluster_etcd_ssl_cacertfile), identity };
+        let password = Zeroizing::new(self.cluster_etcd_password.text.to_owned());
+        let prefix = self.cluster_etcd_prefix.text.trim_end_matches('/');
         Ok(Etcd {
-            servers: self.read("cluster.etcd.server", |text| {
+            servers: self.cluster_etcd_server.read(|text| {
                 let servers = list(text, Origin::parse)?;
                 servers.iter().any(|one| one.is_tls).then(|| trust.config()).transpose()?;
                 Ok(servers)
             })?,
             trust,
-            login: given("cluster.etcd.username").map(|name| (name, password)),
-            folder: format!("{prefix}/{}/", self.text("cluster.name")),
-            node_ttl: self.read("cluster.etcd.node_ttl", |text| {
+            login: given(self.cluster_etcd_username).map(|name| (name, password)),
+            folder: format!("{prefix}/{}/", self.cluster_name.text),
+            node_ttl: self.cluster_etcd_node_ttl.read(|text| {
                 let fits = |ttl: &Duration| (NODE_TTL.0..=NODE_TTL.1).contains(ttl);
                 Some(duration(text)?).filter(fits).ok_or("3s to 1d is needed".to_owned())
             })?,
-            is_v2: self.read("cluster.etcd.version", |text| match &*text.to_lowercase() {
+            is_v2: self.cluster_etcd_version.read(|text| match &*text.to_lowercase() {
                 "v2" | "2" => Ok(true),
                 "v3" | "3" => Ok(false),
                 _ => Err(format!("`{text}` is neither v3 nor v2")),
@@ -257,34 +258,32 @@ impl Source {
     }
 
     fn k8s(&self, ports: PeerPorts, family: Family) -> Result<K8s, ConfigError> {
-        let server = self.read("cluster.k8s.apiserver", |text| match text {
+        let server = self.cluster_k8s_apiserver.read(|text| match text {
             "" => Err("outside a pod, discovery by k8s needs this URL".to_owned()),
             text => Origin::parse(text),
         })?;
         // Use the pod's service account token only if the connection to the API server uses TLS.
-        let file = |setting: &str, name: &str| {
+        let file = |setting: Value<'_>, name: &str| {
             let of_pod = Some(format!("{ACCOUNT}/{name}"));
             let of_pod = of_pod.filter(|path| server.is_tls && Path::new(path).exists());
-            self.has(setting).then(|| self.text(setting).to_owned()).or(of_pod)
+            setting.is_set().then(|| setting.text.to_owned()).or(of_pod)
         };
-        let trust = Trust { ca_file: file("cluster.k8s.ca_file", "ca.crt"), identity: None };
-        self.read("cluster.k8s.ca_file", |_| server.is_tls.then(|| trust.config()).transpose())?;
-        let namespace = self.read("cluster.k8s.namespace", |text| {
+        let trust = Trust { ca_file: file(self.cluster_k8s_ca_file, "ca.crt"), identity: None };
+        self.cluster_k8s_ca_file.read(|_| server.is_tls.then(|| trust.config()).transpose())?;
+        let namespace = self.cluster_k8s_namespace.read(|text| {
             let of_pod = || std::fs::read_to_string(format!("{ACCOUNT}/namespace"));
             match text {
                 "" => label(of_pod().as_deref().map_or("default", str::trim)),
                 text => label(text),
             }
         })?;
-        let service = self.read("cluster.k8s.service_name", label)?;
+        let service = self.cluster_k8s_service_name.read(label)?;
         let suffix = |usual: &str| {
-            self.read("cluster.k8s.suffix", |text| {
-                label(if text.is_empty() { usual } else { text })
-            })
+            self.cluster_k8s_suffix.read(|text| label(if text.is_empty() { usual } else { text }))
         };
         let (of_pods, of_services) = (suffix("pod.cluster.local")?, suffix("svc.cluster.local")?);
         let addressing =
-            self.read("cluster.k8s.address_type", |text| match &*text.to_lowercase() {
+            self.cluster_k8s_address_type.read(|text| match &*text.to_lowercase() {
                 "ip" => Ok(Addressing::Ip),
                 "dns" => Ok(Addressing::Dashed(format!("{namespace}.{of_pods}"))),
                 "hostname" => {
@@ -292,7 +291,8 @@ impl Source {
                 }
                 _ => Err(format!("`{text}` is none of ip, dns, hostname")),
             })?;
-        let (token_file, is_ipv6) = (file("cluster.k8s.token_file", "token"), family == Family::V6);
+        let (token_file, is_ipv6) =
+            (file(self.cluster_k8s_token_file, "token"), family == Family::V6);
         let ports = ports.discovered();
         Ok(K8s { server, trust, token_file, namespace, service, addressing, is_ipv6, ports })
     }

@@ -3,18 +3,11 @@
 use node::reading::duration;
 use tls::Tls;
 
-use super::{ConfigError, Source, items};
+use super::parse::{items, optional_address};
+use super::{ConfigError, Values};
 use crate::listeners::{Door, MqttOptions, Origins, Wrapping};
 
-/// The optional MQTT listeners. Each listener is identified by the name of its address setting. The
-/// two flags say whether the listener uses TLS and WebSocket, respectively.
-const DOORS: [(&str, bool, bool); 3] = [
-    ("listen.mqtt_tls", true, false),
-    ("listen.mqtt_ws", false, true),
-    ("listen.mqtt_wss", true, true),
-];
-
-impl Source {
+impl Values<'_> {
     /// * `offset`: the offset to add to each port number.
     /// * `tls`: the certificates returned by [`Self::tls`].
     pub(super) fn mqtt_options(
@@ -22,30 +15,36 @@ impl Source {
         offset: u16,
         tls: Option<&Tls>,
     ) -> Result<MqttOptions, ConfigError> {
-        let origins = self.read("mqtt.origins", |text| Origins::parse(items(text)))?;
+        let origins = self.mqtt_origins.read(|text| Origins::parse(items(text)))?;
         let mut doors = Vec::new();
-        for (setting, has_tls, websocket) in DOORS {
-            let Some(address) = self.listener(setting, offset)? else { continue };
+        for (value, has_tls, websocket) in [
+            (self.listen_mqtt_tls, true, false),
+            (self.listen_mqtt_ws, false, true),
+            (self.listen_mqtt_wss, true, true),
+        ] {
+            let Some(address) = value.read(|text| optional_address(text, offset))? else {
+                continue;
+            };
             let tls = has_tls.then(|| tls.expect("a listener with TLS has its files").clone());
             let wrapping = Wrapping { tls, websocket, origins: origins.clone() };
-            doors.push(Door { setting, address, wrapping });
+            doors.push(Door { setting: value.name, address, wrapping });
         }
-        let open = ["listen.mqtt"].into_iter().chain(doors.iter().map(|door| door.setting));
+        let open = [self.mqtt.name].into_iter().chain(doors.iter().map(|door| door.setting));
         let open: Vec<&str> = open.map(short).collect();
         let index = |name: &str| {
             let found = (0..).zip(&open).find(|(_, one)| one.eq_ignore_ascii_case(short(name)));
             let unknown = || format!("`{name}` is none of the open listeners: {}", open.join(", "));
             found.map(|(index, _)| index).ok_or_else(unknown)
         };
-        let anonymous = self.read("mqtt.anonymous", |text| items(text).map(index).collect())?;
-        let keep_alive_max_s = self.read("mqtt.keep_alive_max", |text| {
+        let anonymous = self.mqtt_anonymous.read(|text| items(text).map(index).collect())?;
+        let keep_alive_max_s = self.mqtt_keep_alive_max.read(|text| {
             if text.is_empty() {
                 return Ok(None);
             }
             let secs = u16::try_from(duration(text)?.as_secs()).ok().filter(|secs| *secs > 0);
             secs.map(Some).ok_or_else(|| "1s to 18h is needed".to_owned())
         })?;
-        let divides_routes = self.read("routing.mode", |text| match &*text.to_lowercase() {
+        let divides_routes = self.routing_mode.read(|text| match &*text.to_lowercase() {
             "full" => Ok(false),
             "ring" => Ok(true),
             _ => Err(format!("`{text}` is neither full nor ring")),

@@ -2,7 +2,7 @@
 //! cluster cookie.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cluster::cookie::judge_given_cookie;
 use cluster::identity::{NodeName, PEER_PORT_DEFAULT};
@@ -10,9 +10,9 @@ use host::forming::Beginning;
 use zeroize::Zeroizing;
 
 use super::discovery::PeerPorts;
-use super::{ConfigError, Source, addresses, number};
-use crate::discovery::Provider;
-use crate::start::ClusterSettings;
+use super::parse::{addresses, number};
+use super::{ConfigError, Value, Values};
+use crate::discovery::{Discovery, Provider};
 use crate::world::Family;
 
 /// IP addresses that are reserved for documentation, so no real machine uses them (RFC 5737, RFC
@@ -32,22 +32,50 @@ const NO_DISCOVERY: &str = "the settings say where other nodes are, but this nod
 const LOOPBACK: &str = "this node announces a loopback address, at which other machines cannot \
     reach it: correct node.host (NODE_HOST) or the host in node.name";
 
-impl Source {
+/// A node's cluster membership settings.
+#[derive(Clone, Debug)]
+pub struct ClusterSettings {
+    /// Name of the node, like `tern@host`.
+    pub name: String,
+    /// Candidate addresses on which the node listens for connections from other nodes. The node
+    /// binds to the first address in this list that is not in use.
+    pub listen: Vec<SocketAddr>,
+    /// The address that other nodes use to connect to this node. Port 0 in this address stands for
+    /// the port that the node actually listens on.
+    pub address: String,
+    /// The IP version to use for connections between nodes.
+    pub family: Family,
+    /// The cluster cookie (the shared secret), or `None` to read the cookie from the data folder.
+    pub cookie: Option<Zeroizing<String>>,
+    /// The path of `~/.erlang.cookie`, whose cookie a node takes if it has no other.
+    pub erlang_cookie: Option<PathBuf>,
+    /// Determines how a node without stored data joins an existing cluster or creates a new one.
+    pub beginning: Beginning,
+    /// Configuration for discovering other nodes.
+    pub discovery: Discovery,
+}
+
+impl Values<'_> {
     /// * `offset`: the offset to add to each port number.
-    pub(super) fn cluster(&self, offset: u16) -> Result<ClusterSettings, ConfigError> {
+    /// * `home`: the user's home folder.
+    pub(super) fn cluster(
+        &self,
+        offset: u16,
+        home: Option<&Path>,
+    ) -> Result<ClusterSettings, ConfigError> {
         let family = self.family()?;
         let listen = self.peer_listeners(family, offset)?;
         let first = listen[0].port();
         // A peer address without a port defaults to port 6369 in every Tern version, even if
         // `listen.peers` uses another port. However, if `node.dist_listen_min` sets this node's
         // peer port, other nodes are assumed to use that port too.
-        let is_moved = self.has("node.dist_listen_min");
+        let is_moved = self.node_dist_listen_min.is_set();
         let configured = if is_moved { first.saturating_sub(offset) } else { PEER_PORT_DEFAULT };
         let (beginning, discovery) =
             self.discovery(PeerPorts { configured, first, offset }, family)?;
         let provider = discovery.provider.as_ref();
-        let given = self.text("node.host").trim_matches(['[', ']']);
-        let needs_host = !self.text("node.name").contains('@') && !self.has("cluster.address");
+        let given = self.node_host.text.trim_matches(['[', ']']);
+        let needs_host = !self.node_name.text.contains('@') && !self.cluster_address.is_set();
         let host = match (given, provider) {
             ("", Some(provider)) => match own_ip(provider, listen[0].ip()) {
                 Some(ip) => ip.to_string(),
@@ -57,26 +85,25 @@ impl Source {
             ("", None) => host_name(),
             (host, _) => host.to_owned(),
         };
-        self.read("node.host", |_| {
-            NodeName::parse_with_host("n", &host).map_err(|e| e.to_string())
-        })?;
+        self.node_host
+            .read(|_| NodeName::parse_with_host("n", &host).map_err(|e| e.to_string()))?;
         let app = match provider {
-            Some(Provider::Dns(_)) => self.text("cluster.dns.app"),
-            Some(Provider::K8s(_)) => self.text("cluster.k8s.app_name"),
+            Some(Provider::Dns(_)) => self.cluster_dns_app.text,
+            Some(Provider::K8s(_)) => self.cluster_k8s_app_name.text,
             Some(Provider::Mcast(_) | Provider::Etcd(_)) | None => "tern",
         };
-        let name = self.read("node.name", |text| {
+        let name = self.node_name.read(|text| {
             let text = if text.is_empty() { app } else { text };
             NodeName::parse_with_host(text, &host).map_err(|error| error.to_string())
         })?;
         let host = if given.is_empty() { name.host().trim_matches(['[', ']']) } else { given };
-        let address = match self.text("cluster.address") {
+        let address = match self.cluster_address.text {
             "" if host.contains(':') => format!("[{host}]:0"),
             "" => format!("{host}:0"),
             text => text.to_owned(),
         };
         let (name, cookie) = (name.as_str().to_owned(), self.cookie()?);
-        let erlang_cookie = self.foreign.get("HOME").map(|it| Path::new(it).join(".erlang.cookie"));
+        let erlang_cookie = home.map(|home| home.join(".erlang.cookie"));
         Ok(ClusterSettings {
             name,
             listen,
@@ -91,11 +118,12 @@ impl Source {
 
     /// Returns warnings about settings that probably do not do what the operator expects.
     pub(super) fn remarks(&self, cluster: &ClusterSettings) -> Vec<&'static str> {
-        let asks_for_tls = self.text("node.proto_dist").to_lowercase().ends_with("_tls");
-        let sources = ["cluster.static.seeds", "cluster.dns.name", "cluster.k8s.service_name"];
-        let is_unused = self.is_default("cluster.discovery")
+        let asks_for_tls = self.node_proto_dist.text.to_lowercase().ends_with("_tls");
+        let sources =
+            [self.cluster_static_seeds, self.cluster_dns_name, self.cluster_k8s_service_name];
+        let is_unused = self.cluster_discovery.is_default()
             && cluster.beginning == Beginning::Alone
-            && sources.iter().any(|name| self.has(name));
+            && sources.iter().any(|source| source.is_set());
         let is_local =
             ["127.", "[::1]", "localhost:"].iter().any(|one| cluster.address.starts_with(one));
         let is_hidden = is_local
@@ -106,11 +134,11 @@ impl Source {
     }
 
     fn family(&self) -> Result<Family, ConfigError> {
-        let is_aaaa = self.text("cluster.discovery").eq_ignore_ascii_case("dns")
-            && self.text("cluster.dns.type").eq_ignore_ascii_case("aaaa");
-        let has_ipv6 = is_aaaa || self.text("node.host").contains(':');
-        self.read("node.proto_dist", |text| match &*text.to_lowercase() {
-            _ if has_ipv6 && self.is_default("node.proto_dist") => Ok(Family::V6),
+        let is_aaaa = self.cluster_discovery.text.eq_ignore_ascii_case("dns")
+            && self.cluster_dns_type.text.eq_ignore_ascii_case("aaaa");
+        let has_ipv6 = is_aaaa || self.node_host.text.contains(':');
+        self.node_proto_dist.read(|text| match &*text.to_lowercase() {
+            _ if has_ipv6 && self.node_proto_dist.is_default() => Ok(Family::V6),
             "inet_tcp" | "inet_tls" => Ok(Family::V4),
             "inet6_tcp" | "inet6_tls" => Ok(Family::V6),
             _ => Err(format!("`{text}` is none of inet_tcp, inet6_tcp, inet_tls, inet6_tls")),
@@ -120,27 +148,27 @@ impl Source {
     /// Returns the addresses on which the node tries to listen for other nodes. The list is never
     /// empty.
     fn peer_listeners(&self, family: Family, offset: u16) -> Result<Vec<SocketAddr>, ConfigError> {
-        let mut listen = self.read("listen.peers", |text| port_range(text, offset))?;
-        if self.has("node.dist_listen_min") || self.has("node.dist_listen_max") {
-            let first = self.read("node.dist_listen_min", |text| match text {
+        let mut listen = self.listen_peers.read(|text| port_range(text, offset))?;
+        if self.node_dist_listen_min.is_set() || self.node_dist_listen_max.is_set() {
+            let first = self.node_dist_listen_min.read(|text| match text {
                 "" => Ok(PEER_PORT_DEFAULT),
                 text => number(text),
             })?;
-            listen = self.read("node.dist_listen_max", |text| {
+            listen = self.node_dist_listen_max.read(|text| {
                 let last = if text.is_empty() { first } else { number(text)? };
                 ports(listen[0].ip(), first, last, offset)
             })?;
         }
-        if family == Family::V6 && self.is_default("listen.peers") {
+        if family == Family::V6 && self.listen_peers.is_default() {
             listen.iter_mut().for_each(|one| one.set_ip(Ipv6Addr::UNSPECIFIED.into()));
         }
         Ok(listen)
     }
 
     fn cookie(&self) -> Result<Option<Zeroizing<String>>, ConfigError> {
-        let setting = ["cluster.cookie", "node.cookie"].into_iter().find(|one| self.has(one));
-        let read = |setting| {
-            self.read(setting, |text| {
+        let setting = [self.cluster_cookie, self.node_cookie].into_iter().find(|one| one.is_set());
+        let read = |setting: Value<'_>| {
+            setting.read(|text| {
                 judge_given_cookie(text).map_err(|error| error.to_string())?;
                 Ok(Zeroizing::new(text.to_owned()))
             })

@@ -1,5 +1,8 @@
 //! Tests how settings are read from files, the environment and the command line.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use host::forming::Beginning;
 
 use super::*;
@@ -26,6 +29,12 @@ fn the_defaults_need_nothing_else() {
     assert_eq!(ports, [1700, 1680]);
     assert_eq!(config.serve.session_expiry_s, 604_800);
     assert_eq!(config.serve.reserve_bytes, 64 << 20);
+}
+
+#[test]
+fn the_default_settings_differ_from_those_of_a_node_only_in_the_host() {
+    let own = source("node.host = 127.0.0.1").unwrap().finish().unwrap().serve;
+    assert_eq!(format!("{:?}", ServeSettings::default()), format!("{own:?}"));
 }
 
 /// Checks that the demo and the simulator use the same default delays and session expiry as
@@ -198,8 +207,8 @@ fn each_kind_of_discovery_is_set_by_lines_without_quotes() {
              cluster.autoclean = 7m\nlog.level = warning\ncluster.discovery = {kind}\ncluster.{}",
             lines.replace('|', "\n\ncluster.")
         );
-        let Config { serve, log_level, .. } = source(&text).unwrap().finish().unwrap();
-        assert_eq!(log_level, "warn");
+        let Config { serve, .. } = source(&text).unwrap().finish().unwrap();
+        assert_eq!(serve.log_level, "warn");
         let info = serve.cluster.discovery.board.info();
         assert_eq!((&*info.kind, &*info.source), (kind, found));
         assert_eq!(serve.rules.autoclean.after, Duration::from_secs(420));
@@ -287,7 +296,7 @@ fn seeds_without_discovery_get_a_warning() {
 
 #[test]
 fn a_module_of_the_log_filter_covers_all_its_crates() {
-    let filter = |text| log_level(text).unwrap();
+    let filter = |text| parse::log_level(text).unwrap();
     assert_eq!(filter("info,host=debug"), "info,host=debug");
     assert_eq!(filter("warn,node=trace"), "warn,node=trace,api=trace,broker=trace");
     assert_eq!(filter("server"), "runtime,rest,tls,cli,demo");

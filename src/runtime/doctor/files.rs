@@ -56,7 +56,7 @@ pub(super) fn rights(config: &Config, runs: bool) -> Vec<Finding> {
         }
         Err(_) => vec![creatable(data)],
     };
-    let key = config.tls.as_ref().map(|tls| &tls.files().key);
+    let key = config.serve.tls.as_ref().map(|tls| &tls.files().key);
     // Allow the TLS private key to be group-readable, because Debian shares such keys through the
     // Unix group `ssl-cert`.
     if let Some(key) = key.filter(|key| fs::metadata(key).is_ok_and(|key| key.mode() & 0o004 != 0))

@@ -19,7 +19,7 @@ const OWN_FILES: u64 = 256;
 /// Checks that the limit on open files is high enough for the configured maximum number of
 /// connections.
 pub(super) fn open_files(config: &Config, node: Option<&Node>) -> Finding {
-    let clients = config.serve.connections_max.saturating_add(config.http_connections_max);
+    let clients = config.serve.connections_max.saturating_add(config.serve.http_connections_max);
     let needed = (clients as u64).saturating_add(OWN_FILES);
     // Use the hard limit on open files, because a node raises its soft limit to the hard limit at
     // startup.
@@ -97,7 +97,7 @@ pub(super) fn ports(config: &Config, node: Option<&Node>) -> (Vec<Finding>, Opti
     let peers = peers.or_else(|| range.iter().find(|one| !is_taken(**one))).or(range.first());
     let doors = serve.mqtt_options.doors.iter().map(|door| (door.setting, door.address));
     let tcp = [("listen.mqtt", serve.mqtt), ("listen.http", serve.http)].into_iter().chain(doors);
-    let tcp = tcp.chain(config.https.map(|address| ("listen.https", address)));
+    let tcp = tcp.chain(config.serve.https.map(|address| ("listen.https", address)));
     for (setting, address) in tcp.chain(peers.map(|address| ("listen.peers", *address))) {
         findings.push(port(setting, "tcp", address, &own_tcp, || bind("tcp", address)));
     }

@@ -86,7 +86,7 @@ pub fn examine(config: &Config) -> std::io::Result<Vec<Finding>> {
     findings.extend(config.secrets_file.as_deref().and_then(files::open_settings));
     findings.extend(files::rights(config, node.is_some()));
     findings.extend(files::disk(config));
-    findings.extend(config.tls.iter().flat_map(|tls| files::certificates(tls.files())));
+    findings.extend(config.serve.tls.iter().flat_map(|tls| files::certificates(tls.files())));
     findings.push(machine::open_files(config, node));
     findings.push(machine::udp_buffer());
     let (ports, peer_port) = match differs {
